@@ -13,6 +13,7 @@
 #include "common/os/shm.h"
 #include "storaged/node/node.h"
 #include "storaged/startup/rocks_setup.h"
+#include "storaged/startup/shortage.h"
 
 struct process {
     struct ms_worker *worker; /* borrowed */
@@ -245,6 +246,26 @@ static int map_apply_times(struct process *process, struct ms_err *err)
     return rc;
 }
 
+/* Opens more and more of the storage read-only. `err` has the lack of space, and is not changed. */
+static int create_read_only_node(const struct store_node_options *options, struct store_node **out,
+                                 const struct ms_err *err)
+{
+    struct ms_err cause = *err;
+    int rc = MS_ENOSPC;
+
+    for (enum shortage_part part = options->config->storage == MS_STORAGE_ROCKSDB ? SHORTAGE_STATE
+                                                                                  : SHORTAGE_LOG;
+         part < SHORTAGE_PART_COUNT && rc == MS_ENOSPC; part++) {
+        shortage_begin(part, cause.sys_errno);
+        rc = store_node_create(options, out, &cause);
+    }
+    if (rc != MS_OK) {
+        ms_log_err(MS_LOG_WARN, "cannot serve reads from the full disk", &cause);
+        return MS_ENOSPC;
+    }
+    return MS_OK;
+}
+
 static int create_node(struct process *process, struct ms_err *err)
 {
     const struct store_node_options options = {
@@ -263,22 +284,22 @@ static int create_node(struct process *process, struct ms_err *err)
                             .ctx = process},
         .ctx = process,
     };
-    struct ms_err read_only_err = {.status = MS_OK};
-    int rc = store_node_create(&options, &process->node, err);
+    struct ms_status_value *log_write_errno = &options.page->storaged.log_write_errno;
+    int rc;
 
+    /* The small writes of a start could succeed, and the same large one then fail again. */
+    if (ms_status_get(log_write_errno) != 0) {
+        shortage_begin(SHORTAGE_LOG, (int)ms_status_get(log_write_errno));
+        ms_status_set(log_write_errno, 0);
+    }
+    rc = store_node_create(&options, &process->node, err);
     if (rc == MS_EIO || rc == MS_ECORRUPT) {
         ms_log_err(MS_LOG_WARN, "cannot open the storage; trying once more", err);
         rc = store_node_create(&options, &process->node, err);
     }
-    if (rc != MS_ENOSPC || options.config->storage != MS_STORAGE_ROCKSDB) {
-        return rc;
-    }
-    rocks_setup_avoid_state_disk();
-    if (store_node_create(&options, &process->node, &read_only_err) != MS_OK) {
-        ms_log_err(MS_LOG_WARN, "cannot serve reads from the full disk", &read_only_err);
-        return rc;
-    }
-    return MS_OK;
+    return rc == MS_ENOSPC && (options.data_was_used || options.previous_end != MS_END_NONE)
+               ? create_read_only_node(&options, &process->node, err)
+               : rc;
 }
 
 /* Starts all libuv handles. Returns a libuv status. */

@@ -192,6 +192,13 @@ static void admit(struct store *store, struct fair_item *share)
                        &MS_CONTAINER_OF(share, struct store_proposal, share)->inflight);
 }
 
+/* Returns true if a write would wait in the log until the operator frees disk space. */
+static bool cannot_apply(const struct store *store, const struct ms_command *command)
+{
+    return store->options.storage != MS_STORAGE_MEMORY && command->kind == MS_COMMAND_OP &&
+           ms_status_get(&store->options.status_page->storaged.cannot_apply) != 0;
+}
+
 static void start(struct store *store, struct store_call *call)
 {
     struct store_proposal *proposal = (struct store_proposal *)call;
@@ -200,7 +207,8 @@ static void start(struct store *store, struct store_call *call)
     if (!call_passes_gate(store, call, proposal->admission.gate)) {
         return;
     }
-    if (store->is_full && ms_command_rejection(command, proposal->op).if_full) {
+    if (store->is_full &&
+        (ms_command_rejection(command, proposal->op).if_full || cannot_apply(store, command))) {
         call->done(call->ctx,
                    &(struct store_result){.status = store->options.storage == MS_STORAGE_MEMORY
                                                         ? STORE_MEMORY_FULL

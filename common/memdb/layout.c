@@ -12,9 +12,13 @@
 #include <string.h>
 
 #include "common/base/be.h"
+#include "common/os/disk.h"
 
 int ms_memdb_status(int mdb_code)
 {
+    if (ms_disk_is_shortage(mdb_code)) {
+        return MS_ENOSPC;
+    }
     switch (mdb_code) {
     case MDB_SUCCESS:
         return MS_OK;
@@ -22,9 +26,6 @@ int ms_memdb_status(int mdb_code)
         return MS_ENOENT;
     case MDB_MAP_FULL:
     case MDB_TXN_FULL:
-    case ENOSPC:
-    case EFBIG:
-    case EDQUOT:
         return MS_ENOSPC;
     case MDB_READERS_FULL:
         return MS_EBUSY;

@@ -188,6 +188,8 @@ static const struct rule rules[] = {
     {APID | RAFTD, 0, "ioctl", {IS(1, SIOCOUTQ)}},
     {RAFTD, 0, "ioctl", {IS(1, SIOCGIFINDEX)}},
     {STORAGED, 0, "ioctl", {IS(1, FS_IOC_GETVERSION)}},
+    {STORAGED, 0, "ioctl", {IS(1, FS_IOC_GETFLAGS)}},
+    {STORAGED, 0, "ioctl", {IS(1, FS_IOC_SETFLAGS)}},
 };
 
 /* ---- installing the filter ------------------------------------------------------------------- */

@@ -243,6 +243,9 @@ struct ms_history_status {
 };
 
 struct ms_storaged_status {
+    /* The errno if the last storaged exited because a write to the log lacked space, or 0. */
+    struct ms_status_value log_write_errno;
+
     /* Set after the engine's commit, and after the other fields of this group. */
     struct ms_status_value applied;
     struct ms_status_value revision;

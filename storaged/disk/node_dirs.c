@@ -33,3 +33,16 @@ bool node_dirs_sync_summary(const char *node_dir)
     ms_file_close(dir_fd);
     return is_synced;
 }
+
+enum ms_disk_shortage node_dirs_shortage(const struct ms_config *config, int sys_errno)
+{
+    const char *log_dir =
+        config->raft_log == MS_RAFT_LOG_ROCKSDB ? NODE_DIR_ROCKS_LOG : NODE_DIR_WAL;
+    char path[MS_CONFIG_PATH_BYTES];
+
+    /* With --wal-dir, the log is on another file system. */
+    return node_dirs_path(config, log_dir, path, NULL) == MS_OK &&
+                   ms_disk_shortage_of(sys_errno, path) == MS_DISK_INODES
+               ? MS_DISK_INODES
+               : ms_disk_shortage_of(sys_errno, config->node_dir);
+}

@@ -444,13 +444,11 @@ static int open_in_overlay(struct rocks *db, const struct rocks_options *options
  */
 static int check_space(const struct rocks_options *options, struct ms_err *err)
 {
-    const struct ms_disk disk = ms_disk_measure(-1, options->directory);
+    const int failure = ms_disk_try(
+        options->directory, ms_disk_needed_bytes(MS_DISK_ROCKS_OPEN, 0, (struct ms_disk_facts){}));
 
-    if (!disk.is_known || ms_disk_fits(MS_DISK_ROCKS_OPEN, 0, disk.free_bytes)) {
-        return MS_OK;
-    }
-    return ms_err_set(err, MS_ENOSPC, 0, "cannot open %s: not enough disk space",
-                      options->directory);
+    return failure == 0 ? MS_OK
+                        : ms_err_set(err, MS_ENOSPC, failure, "cannot open %s", options->directory);
 }
 
 int rocks_open(const struct rocks_options *options, struct rocks **out, struct ms_err *err)

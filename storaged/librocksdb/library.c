@@ -10,6 +10,7 @@
 #include <sys/param.h>
 #include <sys/prctl.h>
 
+#include "common/os/disk.h"
 #include "common/os/dynlib.h"
 
 int rocks_library_load(struct rocks_library *out, struct ms_err *err)
@@ -85,7 +86,7 @@ static bool is_read_error(const char *text, const char *cause)
 /* Maps a RocksDB error message to a status. The C API provides no error codes. */
 static int status_of(const char *text)
 {
-    if (strstr(text, "No space left") != NULL) {
+    if (ms_disk_find_shortage(text) != 0) {
         return MS_ENOSPC;
     }
     if (strstr(text, "does not exist (create_if_missing is false)") != NULL) {
@@ -118,8 +119,9 @@ int rocks_library_result(const struct rocks *db, const char *what, char *text, s
         return MS_OK;
     }
     rc = ms_err_set(err, status_of(text), 0, "%s: %s: %s", db->directory, what, text);
-    if (err != NULL && is_read_error(text, "Input/output error")) {
-        err->sys_errno = EIO;
+    if (err != NULL) {
+        err->sys_errno =
+            is_read_error(text, "Input/output error") ? EIO : ms_disk_find_shortage(text);
     }
     db->lib.free(text);
     return rc;

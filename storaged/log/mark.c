@@ -16,6 +16,7 @@
 #include "common/base/log.h"
 #include "common/node/conf_state.h"
 #include "common/node/files.h"
+#include "common/os/disk.h"
 #include "common/os/file.h"
 #include "storaged/disk/checksum.h"
 #include "storaged/disk/io.h"
@@ -196,6 +197,7 @@ static bool create_file(struct log_mark *mark, int dir_fd)
 {
     mark->fd = openat(dir_fd, NEW_NAME, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     mark->slot = 0;
+    ms_disk_overwrite_in_place(mark->fd);
     return mark->fd >= 0 && write_both_slots(mark) && fdatasync(mark->fd) == 0 &&
            renameat(dir_fd, NEW_NAME, dir_fd, NAME) == 0;
 }
@@ -280,7 +282,10 @@ int log_mark_start(struct log_mark *mark, const struct log_state *log, struct ms
         return MS_OK;
     }
     mark->is_started = rc == MS_OK;
-    return rc == MS_OK ? MS_OK : ms_err_set(err, rc, 0, "%s", cause.text);
+    if (rc != MS_OK && err != NULL) {
+        *err = cause;
+    }
+    return rc;
 }
 
 static int write_running(struct log_mark *mark, bool must_sync, struct ms_err *err)
@@ -288,7 +293,7 @@ static int write_running(struct log_mark *mark, bool must_sync, struct ms_err *e
     if (!mark->is_started || (must_sync ? write_both_slots(mark) : write_slot(mark))) {
         return MS_OK;
     }
-    return ms_err_set(err, MS_EIO, errno, "cannot write %s/" NAME, mark->node_dir);
+    return DISK_IO_ERROR(err, "cannot write %s/" NAME, mark->node_dir);
 }
 
 int log_mark_sync_flags(struct log_mark *mark, struct ms_err *err)

@@ -8,10 +8,12 @@
 
 #include "common/base/log.h"
 #include "common/node/identity_file.h"
+#include "common/os/disk.h"
 #include "storaged/engine/memory/state_dir.h"
 #include "storaged/node/engine_info.h"
 #include "storaged/node/events.h"
 #include "storaged/node/private.h"
+#include "storaged/startup/shortage.h"
 
 /* Maximum number of epoll events handled per iteration. */
 #define NODE_EVENTS 16
@@ -330,6 +332,10 @@ static int collect_log(struct store_node *node, struct ms_err *err)
         if (events.is_corrupt) {
             return fail_for_corrupt_log(node, events.failure.status);
         }
+        if (ms_disk_is_shortage(err->sys_errno)) {
+            ms_status_set(&node->options.page->storaged.log_write_errno, (uint64_t)err->sys_errno);
+            return node_fail(node, MS_EXIT_NO_SPACE, MS_ENOSPC);
+        }
         switch (events.failure.status) {
         case MS_EIO:
         case MS_ENOSPC:
@@ -512,7 +518,7 @@ int store_node_tick(struct store_node *node, struct ms_instant now, struct ms_er
     if (rc != MS_OK) {
         return node_engine_failed(node, rc, err);
     }
-    if (rocks_setup_has_space_again(now)) {
+    if (shortage_has_ended(now)) {
         return node_fail(
             node, MS_EXIT_NO_SPACE,
             ms_err_set(err, MS_ENOSPC, 0, "the disk has space again; restarting to accept writes"));

@@ -95,7 +95,7 @@ static void publish_space(struct ms_metrics *metrics, const char *path, enum ms_
 {
     const struct ms_disk disk = ms_disk_measure(-1, path);
 
-    if (disk.is_known) {
+    if (disk.total_bytes > 0) {
         ms_metrics_set(metrics, free_metric, disk.free_bytes);
         ms_metrics_set(metrics, size_metric, disk.total_bytes);
     }

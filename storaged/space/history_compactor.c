@@ -1,11 +1,13 @@
 #include "storaged/space/history_compactor.h"
 
 #include <assert.h>
+#include <errno.h>
 #include <sys/param.h>
 
 #include "common/base/log.h"
 #include "common/kv/command.h"
 #include "common/node/event.h"
+#include "storaged/disk/node_dirs.h"
 #include "storaged/state_machine/revision_times.h"
 
 /* Minimum interval between two reads of the time at which the history starts. */
@@ -145,8 +147,9 @@ static void publish_size(struct history_compactor *compactor, const struct reten
     }
 }
 
-static void measure_space(struct disk_budget *budget, struct retention_input *input)
+static void measure_space(struct history_compactor *compactor, struct retention_input *input)
 {
+    struct disk_budget *budget = compactor->budget;
     const struct space_limits limits = disk_budget_limits(budget);
     const struct engine_stats *engine = &budget->input.engine;
     /* A full engine may have run out below its limit, and needs a margin to accept puts again. */
@@ -157,6 +160,15 @@ static void measure_space(struct disk_budget *budget, struct retention_input *in
     input->engine_bytes = space_sub(engine->used_bytes, limits.dead_bytes);
     input->engine_limit_bytes =
         engine->memory_full ? full_at_bytes - full_at_bytes / 32 : engine->limit_bytes;
+    /* The disk still counts as full for a moment after inodes were freed. */
+    compactor->lacks_inodes =
+        is_disk_full && (compactor->lacks_inodes ||
+                         node_dirs_shortage(compactor->config, ENOSPC) == MS_DISK_INODES);
+    /* A compaction frees no inodes, and no write can add to the history meanwhile. */
+    if (compactor->lacks_inodes) {
+        input->engine_limit_bytes = input->disk_bytes = INT64_MAX;
+        return;
+    }
     /* How much a full disk lacks is unknown, and each attempt to find out rewrites the state. */
     input->disk_bytes = is_disk_full ? 0 : limits.history_bytes;
     input->is_full = is_disk_full || engine->memory_full;
@@ -196,7 +208,7 @@ void history_compactor_run(struct history_compactor *compactor, struct ms_instan
         .is_leader = ms_status_page_read(compactor->page, false, &status) == MS_OK &&
                      status.role == MS_RAFT_LEADER,
         .is_standby = applier_is_mirrored(compactor->applier)};
-    measure_space(compactor->budget, &input);
+    measure_space(compactor, &input);
     decision = retention_decide(&compactor->retention, &input);
     compactor->decide_at = ms_clock_add_ms(now, HISTORY_COMPACTOR_INTERVAL_MS);
     compactor->bytes_at_decision = size->bytes;

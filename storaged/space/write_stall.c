@@ -4,6 +4,7 @@
 
 #include "common/base/log.h"
 #include "common/node/event.h"
+#include "storaged/disk/node_dirs.h"
 #include "storaged/state_machine/history_size.h"
 
 /*
@@ -81,9 +82,15 @@ static void set_log_rejects(struct write_stall *state, bool rejects)
         ms_metrics_set(state->options.metrics, MS_METRIC_WAL_FULL, rejects ? 1 : 0);
     }
     if (rejects && !state->log_rejects) {
-        ms_log_err(MS_LOG_ERROR, "rejecting writes: not enough disk space for the log",
-                   &state->log_full_reason);
-        ms_event_record(&out_of_space, "rejecting writes: not enough disk space for the log");
+        const enum ms_disk_shortage shortage =
+            node_dirs_shortage(state->options.config, state->log_full_reason.sys_errno);
+        const char *cause = shortage != MS_DISK_NO_SHORTAGE ? ms_disk_shortage_text(shortage)
+                                                            : state->log_full_reason.text;
+
+        ms_log(MS_LOG_ERROR, "rejecting writes: not enough disk space for the log",
+               MS_F_STR("cause", cause), MS_F_STR("error", state->log_full_reason.text));
+        ms_event_record(&out_of_space, "rejecting writes: not enough disk space for the log: %s",
+                        cause);
     } else if (!rejects && state->log_rejects) {
         ms_log_plain(MS_LOG_INFO, "accepting writes again: disk space is available for the log");
         ms_event_record(&space_available, "accepting writes again: the log has disk space");

@@ -21,6 +21,7 @@
 #include "storaged/log/wal/wal.h"
 #include "storaged/startup/corrupt_log.h"
 #include "storaged/startup/rocks_setup.h"
+#include "storaged/startup/shortage.h"
 
 /* The uncertain term that 0.3.0 records if it has no mark, and so does not know its term. */
 #define ANY_TERM UINT64_MAX
@@ -150,6 +151,13 @@ static int open_store(const struct ms_config *config, const char *path,
         /* Keep serving reads. The operator must fix the disk, and restart storaged or the node. */
         ms_log_err(MS_LOG_ERROR, "the disk is read-only; starting in read-only mode", err);
         wal.read_only = true;
+    } else if (shortage_has_begun(SHORTAGE_LOG) && (rc == MS_OK || rc == MS_ENOSPC)) {
+        /* The attempt was still needed, because it makes the last write durable. */
+        log_store_destroy(rc == MS_OK ? *out : NULL);
+        shortage_watch(SHORTAGE_LOG, path, 0);
+        wal.read_only = true;
+    }
+    if (wal.read_only) {
         rc = wal_open(&wal, out, &report, err);
     }
     MS_TRY(rc);

@@ -27,6 +27,7 @@
 #include "storaged/startup/rebuild.h"
 #include "storaged/startup/replay_log.h"
 #include "storaged/startup/rocks_setup.h"
+#include "storaged/startup/shortage.h"
 
 static void log_progress(void *ctx, raft_index applied, raft_index target)
 {
@@ -205,9 +206,10 @@ static int open_engine(const struct recovery_options *options, struct recovered 
                        struct rebuild_result *result, struct ms_err *err)
 {
     const bool uses_placeholder = placeholder_is_used(&out->quarantine);
-    /* The WAL has preallocated space for a new term even on a full disk. */
-    const bool is_log_full = options->config->raft_log == MS_RAFT_LOG_ROCKSDB &&
-                             log_store_space(out->store, NULL) == MS_LOG_SPACE_FULL;
+    /* The WAL has preallocated space for a new term even on a full disk, if it can write at all. */
+    const bool is_log_full =
+        (options->config->raft_log == MS_RAFT_LOG_ROCKSDB || shortage_has_begun(SHORTAGE_LOG)) &&
+        log_store_space(out->store, NULL) == MS_LOG_SPACE_FULL;
     const bool has_loss = out->mark.record.loss.end.index != 0;
     struct engine_snapshot_info lost = {.conf_bytes = 0};
     struct rebuild_log log;
@@ -491,7 +493,8 @@ static int start_mark(const struct recovery_options *options, struct recovered *
     MS_TRY(engine_conf(recovered->engine, conf, &conf_bytes, err));
     log_mark_set_conf(&recovered->mark, options->config->id, conf, conf_bytes);
     log_store_state(recovered->store, &state);
-    return log_mark_start(&recovered->mark, &state, err);
+    /* A log that cannot change needs no mark to follow it. */
+    return shortage_has_begun(SHORTAGE_LOG) ? MS_OK : log_mark_start(&recovered->mark, &state, err);
 }
 
 int recovery_open(const struct recovery_options *options, struct recovered *out, struct ms_err *err)

@@ -16,50 +16,7 @@
 #include "storaged/engine/rocks/engine.h"
 #include "storaged/engine/rocks/state_dir.h"
 #include "storaged/log/rocks/log.h"
-
-/* Time between two checks for free space. It also limits how often storaged restarts for it. */
-#define SHORTAGE_CHECK_MS 2000
-
-/*
- * RocksDB cannot open a database for writing on a full disk. The database is then opened as on a
- * read-only disk, and stays so for the life of the process.
- */
-static struct shortage {
-    char directory[PATH_MAX]; /* empty if the database is open for writing */
-    uint64_t needed_bytes;    /* the free space at which to try again */
-    struct ms_instant check_at;
-} log_shortage, state_shortage;
-
-static bool avoids_state_disk;
-
-static void note_shortage(struct shortage *shortage, const char *directory, uint64_t reserve_bytes)
-{
-    shortage->needed_bytes = ms_disk_needed_bytes(
-        MS_DISK_ROCKS_REOPEN, 0, (struct ms_disk_facts){.reserve_bytes = reserve_bytes});
-    ms_log(MS_LOG_ERROR, "the disk is full; this node only serves reads until space is freed",
-           MS_F_STR("dir", directory), MS_F_U64("needed_bytes", shortage->needed_bytes));
-    (void)snprintf(shortage->directory, sizeof(shortage->directory), "%s", directory);
-    shortage->check_at = ms_clock_add_ms(ms_clock_now(), SHORTAGE_CHECK_MS);
-}
-
-static bool has_ended(struct shortage *shortage, struct ms_instant now)
-{
-    if (shortage->directory[0] == '\0' || now.ns < shortage->check_at.ns) {
-        return false;
-    }
-    shortage->check_at = ms_clock_add_ms(now, SHORTAGE_CHECK_MS);
-    return ms_disk_measure(-1, shortage->directory).free_bytes >= shortage->needed_bytes;
-}
-
-bool rocks_setup_has_space_again(struct ms_instant now)
-{
-    return has_ended(&log_shortage, now) || has_ended(&state_shortage, now);
-}
-
-void rocks_setup_avoid_state_disk(void)
-{
-    avoids_state_disk = true;
-}
+#include "storaged/startup/shortage.h"
 
 /* Returns the size of the disk for `directory`, which need not exist yet, or 0 if it is unknown. */
 static uint64_t disk_bytes(const char *directory)
@@ -84,14 +41,15 @@ int rocks_setup_open_log(const struct ms_config *config, const char *directory,
     };
     int rc = rocks_log_open(&options, out, err);
 
-    log_shortage.directory[0] = '\0';
-    if (rc == MS_ENOSPC && !options.read_only) {
+    if (!options.read_only && shortage_has_begun(SHORTAGE_LOG) &&
+        (rc == MS_OK || rc == MS_ENOSPC)) {
+        log_store_destroy(rc == MS_OK ? *out : NULL);
         options.read_only = true;
-        /* Keep the first error. Any other would be taken for corruption. */
+        /* Any other error would be taken for corruption. */
         if (rocks_log_open(&options, out, NULL) != MS_OK) {
-            return rc;
+            return ms_err_set(err, MS_ENOSPC, 0, "cannot read %s without space", directory);
         }
-        note_shortage(&log_shortage, directory, options.reserve_bytes);
+        shortage_watch(SHORTAGE_LOG, directory, 0);
         return MS_OK;
     }
     if (!options.read_only) {
@@ -149,10 +107,10 @@ int rocks_setup_open_state_dir(const struct ms_config *config, const char *direc
     options.batch_bytes_max = ms_memory_budget_of(config).rocks_batch_bytes;
     options.reserve_bytes =
         ms_disk_reserve_bytes(options.tuning.write_buffer_bytes, disk_bytes(directory));
-    if (avoids_state_disk) {
-        note_shortage(&state_shortage, directory, options.reserve_bytes);
+    if (shortage_has_begun(SHORTAGE_STATE)) {
+        shortage_watch(SHORTAGE_STATE, directory, options.reserve_bytes);
     }
-    if (avoids_state_disk || disk_dir_is_read_only(directory)) {
+    if (shortage_has_begun(SHORTAGE_STATE) || disk_dir_is_read_only(directory)) {
         ms_memdb_dirs_init(&dirs, config->memory_dir, config->node_dir);
         ms_memdb_dirs_create(&dirs, MS_MEMDB_PRIMARY);
         options.overlay_dir = dirs.state[MS_MEMDB_PRIMARY];

@@ -8,7 +8,6 @@
 
 #include <stdint.h>
 
-#include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/config/config.h"
 #include "common/status/metrics.h"
@@ -41,16 +40,6 @@ int rocks_setup_read_log(const char *directory, struct log_salvage *salvage, str
 /* Opens the RocksDB engine's state directory. Returns the errors of rocks_state_dir_open(). */
 int rocks_setup_open_state_dir(const struct ms_config *config, const char *directory,
                                struct state_dir **out, struct ms_err *err);
-
-/* Makes this process open the state as on a read-only disk from now on, because its disk is full.
- */
-void rocks_setup_avoid_state_disk(void);
-
-/*
- * Returns true if a database was opened read-only for lack of space, and its disk now has enough.
- * Only a new process can open the database for writing.
- */
-bool rocks_setup_has_space_again(struct ms_instant now);
 
 /* Applies the reloadable options in `config` to `engine`, which must be a RocksDB engine. */
 int rocks_setup_retune(struct engine *engine, const struct ms_config *config, struct ms_err *err);
@@ -88,16 +77,6 @@ static inline int rocks_setup_open_state_dir(const struct ms_config *config, con
     (void)out;
     return ms_err_set(err, MS_EUNAVAILABLE, 0, "%s: this build does not include RocksDB support",
                       directory);
-}
-
-static inline void rocks_setup_avoid_state_disk(void)
-{
-}
-
-static inline bool rocks_setup_has_space_again(struct ms_instant now)
-{
-    (void)now;
-    return false;
 }
 
 static inline int rocks_setup_retune(struct engine *engine, const struct ms_config *config,

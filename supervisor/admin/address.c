@@ -2,13 +2,21 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
 #include <limits.h>
+#include <stddef.h>
+#include <stdint.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/un.h>
+#include <unistd.h>
 
+#include "common/os/disk.h"
 #include "common/os/file.h"
+
+#define NOTE "This volume cannot hold a socket, so the admin socket has an abstract address.\n"
 
 static int use_address(int fd, const char *path, bool is_bind)
 {
@@ -40,12 +48,88 @@ static int use_address(int fd, const char *path, bool is_bind)
     return result;
 }
 
+/* Fills in the abstract address for `path` and the status of its directory. Returns 0 on error. */
+static socklen_t make_abstract(const char *path, struct sockaddr_un *address, struct stat *dir)
+{
+    const char *slash = strrchr(path, '/');
+    char copy[PATH_MAX];
+
+    *address = (struct sockaddr_un){.sun_family = AF_UNIX};
+    (void)snprintf(copy, sizeof(copy), "%s", path);
+    if (stat(dirname(copy), dir) != 0) {
+        return 0;
+    }
+    (void)snprintf(address->sun_path + 1, sizeof(address->sun_path) - 1, "metastore/%jx/%jx/%s",
+                   (uintmax_t)dir->st_dev, (uintmax_t)dir->st_ino,
+                   slash != NULL ? slash + 1 : path);
+    return (socklen_t)(offsetof(struct sockaddr_un, sun_path) + 1 + strlen(address->sun_path + 1));
+}
+
+/* Returns true for the errors with which file systems decline to create a socket. */
+static bool is_declined(int sys_errno)
+{
+    return sys_errno == EPERM || sys_errno == EOPNOTSUPP || sys_errno == ENOSYS ||
+           sys_errno == EINVAL || sys_errno == EIO || ms_disk_is_shortage(sys_errno);
+}
+
 int admin_address_bind(int fd, const char *path)
 {
-    return use_address(fd, path, true);
+    struct sockaddr_un address;
+    socklen_t address_bytes;
+    struct stat dir;
+    int note_fd;
+
+    if (use_address(fd, path, true) == 0) {
+        return 0;
+    }
+    if (!is_declined(errno) || (address_bytes = make_abstract(path, &address, &dir)) == 0 ||
+        bind(fd, (const struct sockaddr *)&address, address_bytes) != 0) {
+        return -1;
+    }
+    /* The note only helps metastorectl to find the node, and may not fit either. */
+    note_fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600);
+    if (note_fd >= 0 && !ms_file_write_at(note_fd, NOTE, strlen(NOTE), 0)) {
+        (void)unlink(path);
+    }
+    ms_file_close(note_fd);
+    return 0;
 }
 
 int admin_address_connect(int fd, const char *path)
 {
-    return use_address(fd, path, false);
+    struct ucred peer;
+    socklen_t peer_bytes = sizeof(peer);
+    struct sockaddr_un address;
+    socklen_t address_bytes;
+    struct stat dir;
+    int error;
+
+    if (use_address(fd, path, false) == 0) {
+        return 0;
+    }
+    error = errno;
+    if ((error != ENOENT && !admin_address_is_note(path)) ||
+        (address_bytes = make_abstract(path, &address, &dir)) == 0 ||
+        connect(fd, (const struct sockaddr *)&address, address_bytes) != 0) {
+        errno = error;
+        return -1;
+    }
+    /* Every user can bind an abstract address, and some commands send a password. */
+    if (getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &peer_bytes) != 0 ||
+        (peer.uid != 0 && peer.uid != geteuid() && peer.uid != dir.st_uid)) {
+        errno = EACCES;
+        return -1;
+    }
+    return 0;
+}
+
+bool admin_address_is_note(const char *path)
+{
+    const int fd = ms_file_open(AT_FDCWD, path, O_RDONLY | O_NOFOLLOW);
+    char text[sizeof(NOTE)];
+    const bool is_note = fd >= 0 && ms_file_read(fd, text, sizeof(text)) == (ssize_t)strlen(NOTE) &&
+                         memcmp(text, NOTE, strlen(NOTE)) == 0;
+
+    ms_file_close(fd);
+    return is_note;
 }

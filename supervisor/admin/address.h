@@ -3,6 +3,9 @@
  *
  * A socket address holds at most 107 bytes, but the path of a data directory can be longer. Such a
  * socket is addressed through a descriptor of its directory, as /proc/self/fd/N/NAME.
+ *
+ * Some volumes cannot hold a socket, such as SMB shares and many FUSE mounts. The socket then has
+ * an abstract address that is derived from its directory, and the path holds a note that says so.
  */
 #ifndef METASTORE_SUPERVISOR_ADMIN_ADDRESS_H
 #define METASTORE_SUPERVISOR_ADMIN_ADDRESS_H
@@ -12,5 +15,8 @@ int admin_address_bind(int fd, const char *path);
 
 /* Connects the socket fd to `path`. Returns 0, or -1 with errno set. */
 int admin_address_connect(int fd, const char *path);
+
+/* Returns true if the regular file at `path` is the note that stands for a socket. */
+bool admin_address_is_note(const char *path);
 
 #endif

@@ -53,10 +53,11 @@ int audit_file_open(struct audit_file *file, const char *path, struct ms_err *er
 
     /*
      * Ignore EPERM from fchmod(). It means that the operator has given the file to another user, or
-     * made it append-only.
+     * made it append-only. A share may have no modes at all.
      */
     if (fd < 0 || fstat(fd, &st) != 0 ||
-        (!is_shared && S_ISREG(st.st_mode) && fchmod(fd, FILE_MODE) != 0 && errno != EPERM)) {
+        (!is_shared && S_ISREG(st.st_mode) && fchmod(fd, FILE_MODE) != 0 && errno != EPERM &&
+         errno != EOPNOTSUPP && errno != ENOSYS)) {
         const int rc = ms_err_set(err, MS_EIO, errno, "cannot open the audit log %s", path);
 
         ms_file_close(fd);

@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/os/disk.h"
 #include "common/os/file.h"
 
 /*
@@ -22,14 +23,9 @@
 static int set_error(const struct backup_file *file, const char *what, struct ms_err *err)
 {
     int cause = errno;
-    int status = MS_EIO;
+    int status = ms_disk_is_shortage(cause) ? MS_ENOSPC : MS_EIO;
 
     switch (cause) {
-    case ENOSPC:
-    case EDQUOT:
-    case EFBIG:
-        status = MS_ENOSPC;
-        break;
     case EEXIST:
         return ms_err_set(err, MS_EEXIST, 0, "%s already exists; a backup never overwrites a file",
                           file->label);
@@ -46,6 +42,17 @@ static int set_error(const struct backup_file *file, const char *what, struct ms
         break;
     }
     return ms_err_set(err, status, cause, "%s %s", what, file->label);
+}
+
+/* Returns true if the last call failed only because the file system, such as a share, lacks it. */
+static bool is_unsupported(void)
+{
+    return errno == EPERM || errno == EOPNOTSUPP || errno == ENOSYS || errno == EINVAL;
+}
+
+static bool sync_directory(int fd)
+{
+    return fsync(fd) == 0 || errno == EINVAL || errno == EOPNOTSUPP;
 }
 
 int backup_file_check_absent(const char *path, struct ms_err *err)
@@ -106,7 +113,8 @@ int backup_file_open_in(struct backup_file *file, const char *dir, const char *s
         }
         MS_TRY(open_temporary(file, stem, err));
     }
-    return fchmod(file->fd, 0600) == 0 ? MS_OK : set_error(file, "cannot write", err);
+    return fchmod(file->fd, 0600) == 0 || is_unsupported() ? MS_OK
+                                                           : set_error(file, "cannot write", err);
 }
 
 int backup_file_open(struct backup_file *file, const char *path, struct ms_err *err)
@@ -135,7 +143,7 @@ int backup_file_open(struct backup_file *file, const char *path, struct ms_err *
 int backup_file_reserve(const struct backup_file *file, uint64_t size_bytes, struct ms_err *err)
 {
     if (fallocate(file->fd, FALLOC_FL_KEEP_SIZE, 0, (off_t)size_bytes) != 0 &&
-        (errno == ENOSPC || errno == EDQUOT || errno == EFBIG)) {
+        ms_disk_is_shortage(errno)) {
         return set_error(file, "cannot write", err);
     }
     return MS_OK;
@@ -173,6 +181,28 @@ int backup_file_sync(const struct backup_file *file, struct ms_err *err)
     return MS_OK;
 }
 
+/* Gives the temporary file its name, in the safest way that the file system has. Returns 0 or -1.
+ */
+static int name_temporary(const struct backup_file *file, const char *name)
+{
+    const int dir_fd = file->dir_fd;
+    struct stat st;
+
+    if (linkat(dir_fd, file->temporary, dir_fd, name, 0) == 0 ||
+        (is_unsupported() &&
+         renameat2(dir_fd, file->temporary, dir_fd, name, RENAME_NOREPLACE) == 0)) {
+        return 0;
+    }
+    if (!is_unsupported()) {
+        return -1;
+    }
+    /* Only a backup that gets the same name at the same moment can be replaced here. */
+    if (fstatat(dir_fd, name, &st, AT_SYMLINK_NOFOLLOW) == 0) {
+        errno = EEXIST;
+    }
+    return errno == ENOENT ? renameat(dir_fd, file->temporary, dir_fd, name) : -1;
+}
+
 int backup_file_publish(struct backup_file *file, const char *name, struct ms_err *err)
 {
     char path[64];
@@ -183,17 +213,13 @@ int backup_file_publish(struct backup_file *file, const char *name, struct ms_er
         (void)snprintf(path, sizeof(path), "/proc/self/fd/%d", file->fd);
         rc = linkat(AT_FDCWD, path, file->dir_fd, name, AT_SYMLINK_FOLLOW);
     } else {
-        rc = linkat(file->dir_fd, file->temporary, file->dir_fd, name, 0);
-        if (rc != 0 && (errno == EPERM || errno == EOPNOTSUPP)) {
-            /* The file system does not support hard links, so rename the file instead. */
-            rc = renameat2(file->dir_fd, file->temporary, file->dir_fd, name, RENAME_NOREPLACE);
-        }
+        rc = name_temporary(file, name);
     }
     if (rc != 0) {
         return set_error(file, "cannot create", err);
     }
     /* Sync the file as well as its directory, so that the file's new link count is durable. */
-    if (fsync(file->fd) != 0 || fsync(file->dir_fd) != 0) {
+    if (fsync(file->fd) != 0 || !sync_directory(file->dir_fd)) {
         rc = set_error(file, "cannot sync the directory of", err);
         (void)unlinkat(file->dir_fd, name, 0);
         return rc;
@@ -224,10 +250,10 @@ int backup_file_make_subdir(const char *dir, const char *name, struct ms_err *er
     } else {
         /* Members that share `dir` can be different users. Not every file system has modes. */
         const bool is_done = fchmodat(fd, name, parent.st_mode & (ACCESSPERMS | S_ISVTX), 0) == 0 ||
-                             errno == EPERM || errno == ENOTSUP || errno == ENOSYS;
+                             is_unsupported();
 
-        rc = is_done && fsync(fd) == 0 ? MS_OK
-                                       : set_error(&file, "cannot create a directory in", err);
+        rc = is_done && sync_directory(fd) ? MS_OK
+                                           : set_error(&file, "cannot create a directory in", err);
     }
     ms_file_close(fd);
     return rc;

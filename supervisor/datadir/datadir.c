@@ -19,6 +19,7 @@
 #include "common/node/files.h"
 #include "common/node/identity_file.h"
 #include "common/node/version.h"
+#include "common/os/disk.h"
 #include "common/os/file.h"
 #include "supervisor/datadir/directories.h"
 #include "supervisor/datadir/identity.h"
@@ -118,7 +119,7 @@ static int take_lock(int dir_fd, const char *node_dir, int *out_fd, struct ms_er
     /* The locking is done by flock(), so a disk without space for the pid is not an error. */
     len = snprintf(text, sizeof(text), "%d\n", (int)getpid());
     if ((!ms_file_write_at(write_fd, text, (size_t)len, 0) || ftruncate(write_fd, len) != 0) &&
-        errno != ENOSPC && errno != EDQUOT) {
+        !ms_disk_is_shortage(errno)) {
         rc = ms_err_set(err, MS_EIO, errno, "data dir %s: cannot write %s", node_dir, LOCK_NAME);
         goto out;
     }

@@ -9,7 +9,7 @@ import subprocess
 import tempfile
 import unittest
 
-from fixture import TIMEOUT_S, Case, free_ports, isolate, until
+from fixture import TIMEOUT_S, Case, free_ports, isolate, needs_etcd, until
 
 ROCKSDB = ["rocksdb"] * (os.environ.get("ROCKSDB") != "0")
 BACKENDS = [[f"--storage={engine}", f"--raft-log={log}"]
@@ -21,10 +21,10 @@ setUpModule = isolate
 class Member:
     """A node on a small disk of its own."""
 
-    def __init__(self, case, number, peers, backend):
+    def __init__(self, case, number, peers, backend, limits="size=160m"):
         self.case, (self.port,) = case, free_ports(1)
         self.disk = pathlib.Path(tempfile.mkdtemp(dir=case.dir))
-        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=160m", "none", self.disk], check=True)
+        subprocess.run(["mount", "-t", "tmpfs", "-o", limits, "none", self.disk], check=True)
         case.addCleanup(subprocess.run, ["umount", "-l", self.disk], check=True)
         self.command = case.node_command(f"--id={number}", f"--port={self.port}", f"--data-dir={self.disk}", *backend,
                                          "--cluster=" + ",".join(f"http://127.0.0.1:{port}" for port in peers),
@@ -100,6 +100,37 @@ class FullDisk(Case):
     @unittest.skipUnless(ROCKSDB, "this build does not include RocksDB")
     def test_space_to_open_rocksdb_but_not_to_replay_the_log(self):
         self.check_single_node(BACKENDS[-1], signal.SIGKILL, 2 << 20)
+
+    def test_a_lack_of_inodes_is_named_and_keeps_the_history(self):
+        for backend in BACKENDS:
+            with self.subTest(backend):
+                node = Member(self, 1, free_ports(1), backend, "size=2g,nr_inodes=150")
+                node.put("/key", "old")
+                node.put("/key", "new")
+                names = (node.disk / f"other{number}" for number in itertools.count())
+                for _ in range(500):
+                    with contextlib.suppress(OSError):
+                        while True:
+                            next(names).touch()
+                    if node.send("PUT", "/load", os.urandom(400_000).hex())[0] == 507:
+                        break
+                until(lambda node=node: b"no free inodes" in os.pread(node.process.log.fileno(), 1 << 20, 0))
+                self.assertEqual(node.get("/key"), "new")
+                for path in node.disk.glob("other*"):
+                    path.unlink()
+                node.put("/key", "newer")
+                self.assertEqual(node.get("/key?revision=2"), "old")
+                node.stop(signal.SIGKILL)
+
+    @needs_etcd
+    def test_a_grpc_client_reads_from_a_node_that_cannot_be_elected(self):
+        node = Member(self, 1, free_ports(1), BACKENDS[-1])
+        node.put("/key", "value")
+        node.stop(signal.SIGTERM)
+        node.fill()
+        node.start()
+        self.assertIn("value", self.execute("etcdctl", f"--endpoints=127.0.0.1:{node.port}", "--command-timeout=30s",
+                                            "get", "/key"))
 
     def check_member(self, backend):
         peers = free_ports(3)

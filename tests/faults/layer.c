@@ -570,11 +570,6 @@ int fallocate(int fd, int mode, off_t offset, off_t len_bytes)
     return result;
 }
 
-int posix_fallocate(int fd, off_t offset, off_t len_bytes)
-{
-    return fallocate(fd, 0, offset, len_bytes) == 0 ? 0 : errno;
-}
-
 /* ---- syncing --------------------------------------------------------------------------------- */
 
 /*

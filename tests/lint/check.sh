@@ -129,7 +129,7 @@ others=$(grep -rlE '\brocksdb_[a-z]|rocksdb/c\.h' --include='*.c' --include='*.h
 [ -z "$others" ] || fail "RocksDB is used outside storaged/librocksdb/db_*.c and library.*: $others"
 others=$(grep -rlE '"common/status/metrics_(render|layout)\.h"' $components | grep -vE '^(common/status/(metrics(_render)?|timeline)|apid/rest/status_endpoints)\.c$')
 [ -z "$others" ] || fail "only the /metrics endpoint and the timeline may read the metrics page; use the status page in: $others"
-others=$(grep -rlw f_bavail $components | grep -vx common/os/disk.h)
+others=$(grep -rlw f_bavail $components | grep -vx common/os/disk.c)
 [ -z "$others" ] || fail "only ms_disk_measure() may measure disk space: $others"
 others=$(grep -rl '"raftd/node/private.h"' raftd | grep -vE '^raftd/node/(node|loop|peers)\.c$')
 [ -z "$others" ] || fail "a module must name what it uses in its own struct, and not include raftd/node/private.h: $others"

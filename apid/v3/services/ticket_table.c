@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/param.h>
+#include <sys/resource.h>
 
 #include <xxhash.h>
 
@@ -44,11 +46,29 @@ struct region {
 
 struct ticket_table {
     struct region *region;
-    uint32_t used; /* Private copy of region->used. */
+    size_t size_bytes; /* See region_bytes(). */
+    uint32_t used;     /* Private copy of region->used. */
     uint32_t free_count;
     /* Stack of the slots that once held a record and are now free. */
     uint32_t free_slots[TICKET_TABLE_SLOTS];
 };
+
+/* The file size limit also applies to shared memory. The later slots then take no long keys. */
+static size_t region_bytes(void)
+{
+    struct rlimit limit = {.rlim_cur = RLIM_INFINITY};
+
+    (void)getrlimit(RLIMIT_FSIZE, &limit);
+    return MIN(sizeof(struct region), MAX(limit.rlim_cur, offsetof(struct region, long_keys)));
+}
+
+static bool has_space(const struct ticket_table *table, uint32_t slot, uint64_t key_bytes)
+{
+    return key_bytes <= SHORT_KEY_BYTES ||
+           (key_bytes <= MS_KEY_BYTES_MAX &&
+            offsetof(struct region, long_keys) + (size_t)slot * MS_KEY_BYTES_MAX <=
+                table->size_bytes);
+}
 
 static uint8_t *key_of(struct region *region, uint32_t slot)
 {
@@ -67,11 +87,13 @@ static uint64_t checksum_of(struct region *region, uint32_t slot)
 }
 
 /* Sets *out to the record in a slot. Returns false if the slot is free or corrupt. */
-static bool read_slot(struct region *region, uint32_t slot, struct ticket_record *out)
+static bool read_slot(const struct ticket_table *table, uint32_t slot, struct ticket_record *out)
 {
+    struct region *region = table->region;
     const struct slot *at = &region->slots[slot - 1];
 
-    if (at->fields.key_bytes > MS_KEY_BYTES_MAX || at->checksum != checksum_of(region, slot)) {
+    if (!has_space(table, slot, at->fields.key_bytes) ||
+        at->checksum != checksum_of(region, slot)) {
         return false;
     }
     *out = (struct ticket_record){.key = key_of(region, slot),
@@ -84,7 +106,7 @@ static bool read_slot(struct region *region, uint32_t slot, struct ticket_record
 
 int ticket_table_create_memory(int *out_fd, struct ms_err *err)
 {
-    return ms_shm_create("metastore-tickets", sizeof(struct region), "", 0, out_fd, err);
+    return ms_shm_create("metastore-tickets", region_bytes(), "", 0, out_fd, err);
 }
 
 int ticket_table_open(int fd, ticket_table_visit *visit, void *ctx, struct ticket_table **out,
@@ -97,7 +119,8 @@ int ticket_table_open(int fd, ticket_table_visit *visit, void *ctx, struct ticke
     if (table == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate the table of lock waiters");
     }
-    rc = ms_shm_map(fd, sizeof(struct region), true, &region, err);
+    table->size_bytes = region_bytes();
+    rc = ms_shm_map(fd, table->size_bytes, true, &region, err);
     if (rc != MS_OK) {
         free(table);
         return rc;
@@ -108,7 +131,7 @@ int ticket_table_open(int fd, ticket_table_visit *visit, void *ctx, struct ticke
     for (uint32_t slot = table->used; slot > 0; slot--) {
         struct ticket_record record;
 
-        if (!read_slot(region, slot, &record)) {
+        if (!read_slot(table, slot, &record)) {
             ticket_table_remove(table, slot);
         } else if (visit(ctx, slot, &record) != MS_OK) {
             ticket_table_close(table);
@@ -124,7 +147,7 @@ int ticket_table_open(int fd, ticket_table_visit *visit, void *ctx, struct ticke
 void ticket_table_close(struct ticket_table *table)
 {
     if (table != NULL) {
-        (void)munmap(table->region, sizeof(*table->region));
+        (void)munmap(table->region, table->size_bytes);
         free(table);
     }
 }
@@ -141,6 +164,10 @@ uint32_t ticket_table_add(struct ticket_table *table, const struct ticket_record
         slot = ++table->used;
         region->used = slot;
     } else {
+        return TICKET_NO_SLOT;
+    }
+    if (!has_space(table, slot, record->key_bytes)) {
+        table->free_slots[table->free_count++] = slot;
         return TICKET_NO_SLOT;
     }
     region->slots[slot - 1].fields =

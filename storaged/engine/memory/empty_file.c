@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/memdb/layout.h"
+#include "common/os/disk.h"
 #include "common/os/file.h"
 #include "storaged/disk/io.h"
 
@@ -61,6 +62,7 @@ int memory_empty_file_create(const char *directory, struct ms_err *err)
     }
     (void)snprintf(path, sizeof(path), "%s/" MS_MEMDB_DATA_FILE, directory);
     fd = openat(AT_FDCWD, path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    ms_disk_overwrite_in_place(fd);
     if (fd < 0 || !ms_file_write_at(fd, pages, sizeof(pages), 0)) {
         rc = DISK_IO_ERROR(err, "memory engine: cannot create %s", path);
     }

@@ -7,10 +7,12 @@
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 
 #include "common/memdb/layout.h"
+#include "common/os/disk.h"
 #include "storaged/engine/engine.h"
 
 #define STEP_BYTES        (UINT64_C(4) << 20)
@@ -28,6 +30,9 @@
  */
 #define MAP_FACTOR           8
 #define MAP_FACTOR_BYTES_MAX (UINT64_C(128) << 30)
+
+/* A map gets a quarter of a limited address space, because a process can have two at once. */
+#define ADDRESS_SHARE 4
 
 /*
  * While the file takes more than half of the memory limit, its free pages are recounted after this
@@ -56,24 +61,25 @@ static uint64_t reserve_bytes(const struct memory_space *space)
     return quarter < RESERVE_BYTES_MIN ? RESERVE_BYTES_MIN : quarter;
 }
 
+uint64_t memory_space_map_bytes_max(void)
+{
+    struct rlimit file = {.rlim_cur = RLIM_INFINITY};
+    struct rlimit addresses = {.rlim_cur = RLIM_INFINITY};
+
+    /* LMDB extends its sparse file to the size of the map. */
+    (void)getrlimit(RLIMIT_FSIZE, &file);
+    (void)getrlimit(RLIMIT_AS, &addresses);
+    return MIN(file.rlim_cur, addresses.rlim_cur / ADDRESS_SHARE) / STEP_BYTES * STEP_BYTES;
+}
+
 uint64_t memory_space_map_bytes(uint64_t limit_bytes)
 {
     uint64_t bytes = limit_bytes > (UINT64_MAX >> 2) ? UINT64_MAX >> 2 : limit_bytes;
     uint64_t for_deletes =
         bytes < MAP_FACTOR_BYTES_MAX / MAP_FACTOR ? bytes * MAP_FACTOR : MAP_FACTOR_BYTES_MAX;
-    struct rlimit file;
 
     bytes = 2 * bytes > for_deletes ? 2 * bytes : for_deletes;
-    bytes = round_up(bytes + MAP_SLACK_BYTES, STEP_BYTES);
-    /*
-     * LMDB extends its sparse file to the size of the memory map, so that size must not exceed
-     * RLIMIT_FSIZE.
-     */
-    if (getrlimit(RLIMIT_FSIZE, &file) == 0 && file.rlim_cur != RLIM_INFINITY &&
-        bytes > file.rlim_cur) {
-        bytes = file.rlim_cur / STEP_BYTES * STEP_BYTES;
-    }
-    return bytes;
+    return MIN(round_up(bytes + MAP_SLACK_BYTES, STEP_BYTES), memory_space_map_bytes_max());
 }
 
 /* Returns the file size up to the last page that LMDB has used, including free pages. */
@@ -89,7 +95,7 @@ static uint64_t file_bytes_of(const struct memory_space *space)
 
 static bool is_out_of_space(int sys_errno)
 {
-    return sys_errno == ENOSPC || sys_errno == EDQUOT || sys_errno == EFBIG || sys_errno == ENOMEM;
+    return ms_disk_is_shortage(sys_errno) || sys_errno == ENOMEM;
 }
 
 /* Grows the file's preallocated space to at least target_bytes. */

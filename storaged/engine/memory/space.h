@@ -69,6 +69,9 @@ static inline bool memory_space_is_tight(const struct memory_space *space, uint6
  */
 uint64_t memory_space_map_bytes(uint64_t limit_bytes);
 
+/* Returns the size of the largest map that the resource limits of this process allow. */
+uint64_t memory_space_map_bytes_max(void);
+
 /*
  * Initializes `space` for an open LMDB environment and preallocates the first pages of its file.
  * Returns MS_ENOSPC if no pages can be preallocated.

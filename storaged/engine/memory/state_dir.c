@@ -233,6 +233,7 @@ static int open_in(struct memory_state_dir *dir, const struct memory_state_dir_o
     char expected[OWNER_BYTES_MAX];
     struct ms_err local_err = {0};
     uint64_t occupied;
+    struct ms_disk disk;
     uint64_t available;
     int rc;
 
@@ -260,9 +261,13 @@ static int open_in(struct memory_state_dir *dir, const struct memory_state_dir_o
         return rc;
     }
     occupied = occupied_bytes(dir);
-    available = ms_disk_measure(dir->parent_fd, NULL).free_bytes + occupied;
-    dir->limit_bytes =
-        options->limit_bytes != 0 ? options->limit_bytes : available / MS_DISK_STATE_SHARE;
+    disk = ms_disk_measure(dir->parent_fd, NULL);
+    /* A directory in memory that reports no size could use up all memory. */
+    available =
+        occupied + (disk.total_bytes > 0 || dir->fallback_reason != NULL ? disk.free_bytes : 0);
+    dir->limit_bytes = options->limit_bytes != 0
+                           ? options->limit_bytes
+                           : MIN(available, memory_space_map_bytes_max()) / MS_DISK_STATE_SHARE;
     if (dir->base.in_use.epoch != 0) {
         /*
          * Raise the memory limit to at least the size of the existing state, so that the state is

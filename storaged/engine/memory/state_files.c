@@ -12,6 +12,7 @@
 #include "common/memdb/dirs.h"
 #include "common/memdb/layout.h"
 #include "common/os/dir.h"
+#include "common/os/disk.h"
 #include "common/os/file.h"
 #include "storaged/disk/io.h"
 #include "storaged/engine/state_epochs.h"
@@ -49,7 +50,7 @@ int state_files_lock_owner(int dir_fd, int flags, int *out, struct ms_err *err)
     int rc = MS_OK;
 
     if (fd < 0) {
-        rc = errno == ENOENT ? MS_EAGAIN : errno == ENOSPC ? MS_ENOSPC : MS_EIO;
+        rc = errno == ENOENT ? MS_EAGAIN : ms_disk_is_shortage(errno) ? MS_ENOSPC : MS_EIO;
         return ms_err_set(err, rc, errno, "memory directory: cannot open " OWNER_FILE);
     }
     if (flock(fd, LOCK_EX | LOCK_NB) != 0) {

@@ -12,6 +12,7 @@
 #include <sys/random.h>
 #include <unistd.h>
 
+#include "common/os/disk.h"
 #include "common/os/file.h"
 
 #define WAL_SUFFIX      ".wal"
@@ -133,8 +134,10 @@ int wal_segment_create(const struct wal_disk *disk, uint64_t sequence, const cha
         goto out;
     }
     if (recycle == NULL) {
-        int failed = disk->io->allocate(disk->io->ctx, fd, (off_t)disk->segment_bytes);
+        int failed;
 
+        ms_disk_overwrite_in_place(fd);
+        failed = disk->io->allocate(disk->io->ctx, fd, (off_t)disk->segment_bytes);
         if (failed != 0) {
             rc = ms_err_set(err, disk_io_status(failed), failed,
                             "cannot reserve %" PRIu64 " bytes for %s", disk->segment_bytes, final);

@@ -8,6 +8,7 @@
 #include <sys/param.h>
 
 #include "common/base/array.h"
+#include "common/os/disk.h"
 #include "common/os/file.h"
 #include "supervisor/backup/lineage.h"
 
@@ -49,7 +50,7 @@ bool restore_history_may_be_base(const struct ms_offline_target *target,
 bool restore_history_may_skip(int status, const struct ms_err *err)
 {
     return status == MS_ECORRUPT || status == MS_EINVAL || status == MS_EPERM ||
-           (status == MS_EIO && err->sys_errno != ENOSPC && err->sys_errno != EDQUOT);
+           (status == MS_EIO && !ms_disk_is_shortage(err->sys_errno));
 }
 
 bool restore_history_is_backdated(const struct backup_name *file, const struct backup_name *files,

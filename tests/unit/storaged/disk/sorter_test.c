@@ -34,7 +34,8 @@ static bool disk_is_full;
 int fstatvfs(int fd, struct statvfs *out)
 {
     (void)fd;
-    *out = (struct statvfs){.f_frsize = 4096, .f_bavail = disk_is_full ? 0 : UINT32_MAX};
+    *out = (struct statvfs){
+        .f_frsize = 4096, .f_blocks = UINT32_MAX, .f_bavail = disk_is_full ? 0 : UINT32_MAX};
     return 0;
 }
 

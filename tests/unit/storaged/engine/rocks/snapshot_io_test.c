@@ -14,7 +14,9 @@ static uint64_t checks_until_full;
 int fstatvfs(int fd, struct statvfs *out)
 {
     (void)fd;
-    *out = (struct statvfs){.f_frsize = 4096, .f_bavail = checks_until_full > 0 ? UINT32_MAX : 0};
+    *out = (struct statvfs){.f_frsize = 4096,
+                            .f_blocks = UINT32_MAX,
+                            .f_bavail = checks_until_full > 0 ? UINT32_MAX : 0};
     checks_until_full -= checks_until_full > 0;
     return 0;
 }
