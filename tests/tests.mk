@@ -279,6 +279,15 @@ test-links:
 	        -p slow_network.py $(if $(T),-k '$(T)'); \
 	else echo "SKIP: cannot create a network namespace"; fi
 
+# Runs one scenario on many file systems and networks, beside etcd. T selects rows by parts of their names.
+.PHONY: test-surroundings
+test-surroundings:
+	@[ "$$(id -u)" = 0 ] || { echo "test-surroundings needs root, to mount file systems" >&2; exit 1; }
+	@deploy/install-deps.sh build python3 curl iproute2 btrfs-progs xfsprogs bindfs fuse3 nginx-light haproxy
+	@$(MAKE) $(BUILDING) all $(REFERENCE_DIR) $(BUILD)/link-emulator
+	@rclone=$$(tests/backup/server.sh rclone) && RCLONE=$$rclone PATH=$(abspath $(REFERENCE_DIR)):$$PATH \
+	    python3 -B tests/surroundings/run.py $(abspath $(BUILD))/metastore --rows '$(T)'
+
 # Runs real Kubernetes components on each storage engine. T selects scenarios.
 .PHONY: test-kubernetes
 test-kubernetes:
