@@ -5,13 +5,9 @@
 #include <netdb.h>
 #include <netinet/tcp.h>
 #include <poll.h>
-#include <pthread.h>
-#include <signal.h>
-#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/eventfd.h>
 #include <sys/param.h>
 #include <sys/socket.h>
 #include <sys/un.h>
@@ -27,17 +23,12 @@
 #include "common/tls/context.h"
 #include "common/tls/names.h"
 #include "common/tls/verify.h"
+#include "supervisor/ctl/client/resolver.h"
 
 #define KEEPALIVE_S_DEFAULT 60
 
-#define HOSTS_MAX  32u  /* The number of hosts whose addresses are remembered. */
-#define REFRESH_MS 200u /* The time for which an attempt prefers a new lookup to those addresses. \
-                         */
-
-struct address {
-    char host[NI_MAXHOST];
-    char port[NI_MAXSERV];
-};
+/* The time for which an attempt prefers a new lookup to the last known addresses. */
+#define REFRESH_MS 200u
 
 /* Returns the time at which a wait that begins now ends. */
 static struct ms_instant end_of(const struct connection_wait *wait)
@@ -88,7 +79,7 @@ int connection_poll(const struct connection *connection, bool also_writable,
 
 /* ---- host names ---- */
 
-static void parse_url(const char *url, struct address *out)
+static void parse_url(const char *url, struct resolver_name *out)
 {
     const char *host = strchr(url, '/') + 2;
     const bool has_brackets = host[0] == '[';
@@ -100,165 +91,29 @@ static void parse_url(const char *url, struct address *out)
     (void)snprintf(out->port, sizeof(out->port), "%s", colon != NULL ? colon + 1 : default_port);
 }
 
-/*
- * A host name lookup. It runs on a thread, because getaddrinfo() has no timeout and cannot be
- * interrupted. The thread and the caller each hold a reference.
- */
-struct lookup {
-    atomic_int references;
-    atomic_int status; /* The result of getaddrinfo(). Setting it publishes `found`. */
-    int done_fd;
-    struct address address;
-    struct addrinfo *found;
-};
-
-static void release_lookup(struct lookup *lookup)
-{
-    if (atomic_fetch_sub(&lookup->references, 1) == 1) {
-        if (lookup->found != NULL) {
-            freeaddrinfo(lookup->found);
-        }
-        ms_file_close(lookup->done_fd);
-        free(lookup);
-    }
-}
-
-static int find_addresses(const struct address *address, int flags, struct addrinfo **out)
-{
-    const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV | flags};
-
-    return getaddrinfo(address->host, address->port, &hints, out);
-}
-
-static void *run_lookup(void *ctx)
-{
-    struct lookup *lookup = ctx;
-
-    atomic_store(&lookup->status, find_addresses(&lookup->address, 0, &lookup->found));
-    (void)eventfd_write(lookup->done_fd, 1); /* A single write cannot overflow the counter. */
-    release_lookup(lookup);
-    return NULL;
-}
-
-/* Starts the lookup's thread, which blocks all signals. Returns 0 or an errno value. */
-static int start_lookup(struct lookup *lookup)
-{
-    pthread_t thread;
-    sigset_t all;
-    sigset_t before;
-    int error;
-
-    lookup->done_fd = eventfd(0, EFD_CLOEXEC);
-    if (lookup->done_fd < 0) {
-        return errno;
-    }
-    (void)sigfillset(&all);
-    (void)pthread_sigmask(SIG_SETMASK, &all, &before);
-    error = pthread_create(&thread, NULL, run_lookup, lookup);
-    (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
-    if (error == 0) {
-        (void)pthread_detach(thread);
-    }
-    return error;
-}
-
-/* A lookup outlives the attempt that began it, so that a slow one still helps the next attempt. */
-struct host {
-    struct address address;
-    struct lookup *lookup;      /* The lookup whose result has not been taken yet, or NULL. */
-    struct addrinfo *addresses; /* The last result, or NULL. */
-};
-
-static void set_addresses(struct host *host, struct addrinfo *addresses)
-{
-    if (host->addresses != NULL) {
-        freeaddrinfo(host->addresses);
-    }
-    host->addresses = addresses;
-}
-
-/* Returns the entry for an address. A new one replaces the oldest. */
-static struct host *find_host(const struct address *address)
-{
-    static struct host hosts[HOSTS_MAX];
-    static size_t added;
-    struct host *host = &hosts[added % HOSTS_MAX];
-
-    for (size_t i = 0; i < MIN(added, HOSTS_MAX); i++) {
-        if (strcmp(hosts[i].address.host, address->host) == 0 &&
-            strcmp(hosts[i].address.port, address->port) == 0) {
-            return &hosts[i];
-        }
-    }
-    added++;
-    if (host->lookup != NULL) {
-        release_lookup(host->lookup);
-    }
-    set_addresses(host, NULL);
-    *host = (struct host){.address = *address};
-    return host;
-}
-
-static int begin_lookup(struct host *host, struct ms_err *err)
-{
-    struct lookup *lookup = malloc(sizeof(*lookup));
-    int error;
-
-    if (lookup == NULL) {
-        return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
-    }
-    *lookup = (struct lookup){.references = 2, .address = host->address};
-    error = start_lookup(lookup);
-    if (error != 0) {
-        ms_file_close(lookup->done_fd);
-        free(lookup);
-        return ms_err_set(err, MS_EIO, error, "cannot look up %s", host->address.host);
-    }
-    host->lookup = lookup;
-    return MS_OK;
-}
-
-/* Takes the result of a lookup that has ended. Without any response, the last result stays. */
-static int end_lookup(struct host *host, struct ms_err *err)
-{
-    const int status = atomic_load(&host->lookup->status);
-
-    if (status != EAI_AGAIN) {
-        set_addresses(host, host->lookup->found);
-        host->lookup->found = NULL;
-    }
-    release_lookup(host->lookup);
-    host->lookup = NULL;
-    return host->addresses != NULL ? MS_OK
-                                   : ms_err_set(err, MS_EUNAVAILABLE, 0, "cannot resolve %s: %s",
-                                                host->address.host, gai_strerror(status));
-}
-
-/* Sets host->addresses. Waits only briefly for a new result if there is an earlier one. */
-static int resolve(struct host *host, const struct connection_wait *wait, struct ms_err *err)
+/* Waits only briefly for a new result if there is an earlier one. */
+static int resolve(const struct resolver_name *name, const struct connection_wait *wait,
+                   struct resolver_result *out, struct ms_err *err)
 {
     struct connection_wait limit = *wait;
-    struct addrinfo *literal;
+    int done_fd;
     int rc;
 
-    if (find_addresses(&host->address, AI_NUMERICHOST, &literal) == 0) {
-        set_addresses(host, literal);
+    MS_TRY(resolver_begin(name, out, &done_fd, err));
+    if (done_fd < 0) {
         return MS_OK;
     }
-    if (host->lookup == NULL) {
-        MS_TRY(begin_lookup(host, err));
-    }
-    if (host->addresses != NULL) {
+    if (out->count > 0) {
         limit.silence_ms = REFRESH_MS;
     }
-    rc = wait_for((struct pollfd){.fd = host->lookup->done_fd, .events = POLLIN}, &limit, err);
+    rc = wait_for((struct pollfd){.fd = done_fd, .events = POLLIN}, &limit, err);
+    ms_file_close(done_fd);
     if (rc == MS_EAGAIN) {
-        return host->addresses != NULL
-                   ? MS_OK
-                   : ms_err_set(err, rc, 0, "cannot resolve %s: timed out", host->address.host);
+        return out->count > 0 ? MS_OK
+                              : ms_err_set(err, rc, 0, "cannot resolve %s: timed out", name->host);
     }
     MS_TRY(rc);
-    return end_lookup(host, err);
+    return resolver_end(name, out, err);
 }
 
 /* ---- sockets ---- */
@@ -280,16 +135,16 @@ static bool set_tcp_options(const struct connection *connection)
            set_option(fd, IPPROTO_TCP, TCP_KEEPINTVL, keepalive_s);
 }
 
-static int connect_to(struct connection *connection, const struct addrinfo *to,
+static int connect_to(struct connection *connection, const struct sockaddr *to, socklen_t to_bytes,
                       const struct connection_wait *wait, struct ms_err *err)
 {
-    const int fd = socket(to->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    const int fd = socket(to->sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     int error = 0;
     socklen_t error_bytes = sizeof(error);
 
     connection->fd = fd;
-    if (fd < 0 || (to->ai_family != AF_UNIX && !set_tcp_options(connection)) ||
-        (connect(fd, to->ai_addr, to->ai_addrlen) != 0 && errno != EINPROGRESS)) {
+    if (fd < 0 || (to->sa_family != AF_UNIX && !set_tcp_options(connection)) ||
+        (connect(fd, to, to_bytes) != 0 && errno != EINPROGRESS)) {
         return ms_err_set(err, MS_EUNAVAILABLE, errno, "cannot connect");
     }
     MS_TRY(wait_for((struct pollfd){.fd = fd, .events = POLLOUT}, wait, err));
@@ -300,32 +155,34 @@ static int connect_to(struct connection *connection, const struct addrinfo *to,
 }
 
 /* Tries the addresses in order. Each attempt except the last may use half of the remaining time. */
-static int connect_to_any(struct connection *connection, const struct addrinfo *to,
+static int connect_to_any(struct connection *connection, const struct resolver_result *to,
                           const struct connection_wait *wait, struct ms_err *err)
 {
     int rc = MS_EUNAVAILABLE;
 
-    for (; to != NULL && (rc == MS_EUNAVAILABLE || rc == MS_EAGAIN); to = to->ai_next) {
+    for (size_t i = 0; i < to->count && (rc == MS_EUNAVAILABLE || rc == MS_EAGAIN); i++) {
         struct connection_wait share = *wait;
 
-        if (to->ai_next != NULL) {
+        if (i + 1 < to->count) {
             share.until = end_of(wait);
             share.until.ns -= ms_clock_elapsed_ns(ms_clock_now(), share.until) / 2;
         }
         connection_close(connection);
-        rc = connect_to(connection, to, &share, err);
+        rc = connect_to(connection, &to->at[i].any,
+                        to->at[i].any.sa_family == AF_INET ? sizeof(to->at[i].v4)
+                                                           : sizeof(to->at[i].v6),
+                        &share, err);
     }
     return rc;
 }
 
 /* Connects to a unix:// or unixs:// URL. Sets out->host to the name that a certificate must have.
  */
-static int connect_to_file(struct connection *connection, const char *url, struct address *out,
-                           const struct connection_wait *wait, struct ms_err *err)
+static int connect_to_file(struct connection *connection, const char *url,
+                           struct resolver_name *out, const struct connection_wait *wait,
+                           struct ms_err *err)
 {
     struct sockaddr_un file = {.sun_family = AF_UNIX};
-    const struct addrinfo to = {
-        .ai_family = AF_UNIX, .ai_addr = (struct sockaddr *)&file, .ai_addrlen = sizeof(file)};
     struct ms_peer_url parsed;
 
     if (ms_peer_url_parse(url, strlen(url), &parsed) != MS_OK) {
@@ -333,18 +190,18 @@ static int connect_to_file(struct connection *connection, const char *url, struc
     }
     memcpy(file.sun_path, parsed.path, sizeof(file.sun_path));
     (void)snprintf(out->host, sizeof(out->host), "%s", parsed.host);
-    return connect_to(connection, &to, wait, err);
+    return connect_to(connection, (const struct sockaddr *)&file, sizeof(file), wait, err);
 }
 
-static int connect_to_host(struct connection *connection, const char *url, struct address *out,
-                           const struct connection_wait *wait, struct ms_err *err)
+static int connect_to_host(struct connection *connection, const char *url,
+                           struct resolver_name *out, const struct connection_wait *wait,
+                           struct ms_err *err)
 {
-    struct host *host;
+    struct resolver_result addresses;
 
     parse_url(url, out);
-    host = find_host(out);
-    MS_TRY(resolve(host, wait, err));
-    return connect_to_any(connection, host->addresses, wait, err);
+    MS_TRY(resolve(out, wait, &addresses, err));
+    return connect_to_any(connection, &addresses, wait, err);
 }
 
 /* ---- TLS ---- */
@@ -537,7 +394,7 @@ static int start_tls(struct connection *connection, const char *host,
 int connection_open(struct connection *connection, const char *url,
                     const struct connection_wait *wait, struct ms_err *err)
 {
-    struct address address = {.host = ""};
+    struct resolver_name address = {.host = ""};
     int rc;
 
     MS_TRY_GOTO(fail, ms_url_is_unix(url) ? connect_to_file(connection, url, &address, wait, err)
