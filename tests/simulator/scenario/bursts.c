@@ -16,6 +16,7 @@ enum {
     POLL_MS = 100,
     PAUSE_MAX_MS = 12000, /* Between two bursts. */
     TICKS = 12,
+    FLOODS_MAX = 2,
     SETTLE_MS = 300, /* For the responses after the last request. */
 
     /*
@@ -38,13 +39,14 @@ static struct {
     int host;
     unsigned ticks_left;
     unsigned gap_max_us;
+    int64_t flood_revision; /* Large values follow this revision, unless it is 0. */
 } burst;
 
 static uint64_t random_state;
 static pthread_t thread;
 static int aimed_host;
 static struct jitter calm_jitter; /* Between the bursts. */
-static bool has_written_large;
+static unsigned flood_count;
 static unsigned renewed_count; /* In the present round. */
 static unsigned renewal_rounds;
 
@@ -82,7 +84,9 @@ static void tick(void)
     if (task_one_in(&random_state, 6)) {
         long_leases_act(&random_state);
     }
-    if (task_one_in(&random_state, 2 * TICKS)) {
+    if (burst.flood_revision != 0 && burst.ticks_left == TICKS / 2) {
+        streams_flood(burst.host, burst.flood_revision, &random_state);
+    } else if (task_one_in(&random_state, 2 * TICKS)) {
         streams_add(draw_host(), ONE_OF_NUMBERS(&random_state, 10, 30), &random_state);
     } else {
         streams_act(draw_host(), &random_state);
@@ -106,14 +110,16 @@ static void begin_burst(int host)
     /* A member that falls behind differs more from the others than one among slow members. */
     jitter.only_host = task_one_in(&random_state, 3) ? 0 : burst.host;
     burst.ticks_left = TICKS;
+    burst.flood_revision = 0;
     burst.gap_max_us = ONE_OF_NUMBERS(&random_state, 300, 5000, 20000, 40000);
     task_note("request: a burst at host %d holds back %u%% for up to %u ms", burst.host,
               jitter.percent, jitter.max_ms);
     set_jitter(jitter);
     long_leases_grant();
     streams_add(burst.host, 3, &random_state);
-    if (!has_written_large && task_one_in(&random_state, 16)) {
-        has_written_large = true;
+    if (flood_count < FLOODS_MAX && task_one_in(&random_state, 4)) {
+        flood_count++;
+        burst.flood_revision = model_revision();
         keys_write_large(async_any_host(0));
         keys_write_large(async_any_host(0));
     }

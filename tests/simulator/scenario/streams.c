@@ -9,7 +9,8 @@
 
 enum {
     WATCHES_MAX = 64, /* Of a stream. */
-    ALL_WATCHES = -1  /* The ID in the response to a progress request. */
+    FLOOD_WATCHES = 12,
+    ALL_WATCHES = -1 /* The ID in the response to a progress request. */
 };
 
 struct watch {
@@ -209,22 +210,29 @@ static struct watch draw_watch(uint64_t *random)
     return watch;
 }
 
-static void send_creation(int host, const struct watch *watch)
+static void create(int host, struct watch watch)
 {
-    int32_t filter = watch->hidden == MODEL_PUT ? V3_FILTER_NOPUT : V3_FILTER_NODELETE;
-    struct v3_watch_create_request create = {.key = model_key(watch->range.first),
-                                             .range_end = model_range_end(watch->range),
-                                             .start_revision = watch->start_revision,
-                                             .progress_notify = watch->wants_progress,
-                                             .filters = {&filter, watch->hidden != 0},
-                                             .prev_kv = watch->wants_prev,
-                                             .watch_id = watch->id};
-    const struct v3_watch_request request = {.which = V3_WATCH_CREATE, .create_request = &create};
+    int32_t filter = watch.hidden == MODEL_PUT ? V3_FILTER_NOPUT : V3_FILTER_NODELETE;
+    struct v3_watch_create_request creation = {.key = model_key(watch.range.first),
+                                               .range_end = model_range_end(watch.range),
+                                               .start_revision = watch.start_revision,
+                                               .progress_notify = watch.wants_progress,
+                                               .filters = {&filter, watch.hidden != 0},
+                                               .prev_kv = watch.wants_prev,
+                                               .watch_id = watch.id};
+    const struct v3_watch_request request = {.which = V3_WATCH_CREATE, .create_request = &creation};
+    struct stream *stream = &streams[host];
 
-    if (streams[host].call != NULL) {
-        async_send(streams[host].call, &request);
+    if (stream->count == WATCHES_MAX) {
+        return;
+    }
+    if (stream->call != NULL) {
+        async_send(stream->call, &request);
     } else {
-        streams[host].call = async_watch(host, &request, on_response);
+        stream->call = async_watch(host, &request, on_response);
+    }
+    if (stream->call != NULL) {
+        stream->watches[stream->count++] = watch;
     }
 }
 
@@ -251,16 +259,24 @@ static void cancel(int host, struct watch *watch)
 
 void streams_add(int host, unsigned count, uint64_t *random)
 {
-    struct stream *stream = &streams[host];
-
-    for (; count > 0 && stream->count < WATCHES_MAX; count--) {
-        *end_of(host) = draw_watch(random);
-        send_creation(host, end_of(host));
-        stream->count += stream->call != NULL;
+    for (unsigned i = 0; i < count; i++) {
+        create(host, draw_watch(random));
     }
     if (task_one_in(random, 2)) {
         request_progress(host);
     }
+}
+
+void streams_flood(int host, int64_t revision, uint64_t *random)
+{
+    for (unsigned i = 0; i < FLOOD_WATCHES; i++) {
+        struct watch watch = draw_watch(random);
+
+        watch.range = (struct model_range){0, MODEL_KEYS};
+        watch.start_revision = revision;
+        create(host, watch);
+    }
+    request_progress(host);
 }
 
 void streams_act(int host, uint64_t *random)

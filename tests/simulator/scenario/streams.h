@@ -13,6 +13,12 @@
 /* Creates some watches on the host at once, and perhaps requests progress right behind them. */
 void streams_add(int host, unsigned count, uint64_t *random);
 
+/*
+ * Creates enough watches of all keys that the large values after a revision exceed what a member
+ * queues for a stream. Some watches must then wait for the client, while the writes go on.
+ */
+void streams_flood(int host, int64_t revision, uint64_t *random);
+
 /* Creates a watch on the host, cancels one, or requests progress. */
 void streams_act(int host, uint64_t *random);
 
