@@ -32,7 +32,7 @@ struct async_call {
     struct grpc_call *grpc;
     enum v3_call_id method;
     uint64_t end_ms;
-    async_response_fn *on_response;
+    struct async_handler handler;
     alignas(max_align_t) char ctx[];
 };
 
@@ -45,6 +45,8 @@ static struct line lines[LINES];
 static uint64_t random_state;
 static void (*wake_function)(void);
 static int wake_fd;
+static unsigned busy_count;
+static unsigned unserved_count;
 /*
  * Its interrupt is always pending, so grpc_receive() sends but does not read. Otherwise, it could
  * read the response to a call that the loop has just passed.
@@ -118,7 +120,7 @@ void async_connect(void)
 /* ---- calls ---- */
 
 static struct async_call *begin(int host, enum v3_call_id method, const void *message,
-                                async_response_fn *on_response, size_t ctx_bytes)
+                                const struct async_handler *handler)
 {
     const struct user_header user = users_basic("tester", CONFIG_PASSWORD);
     const struct grpc_request request = {
@@ -133,13 +135,13 @@ static struct async_call *begin(int host, enum v3_call_id method, const void *me
     if (line == NULL) {
         return NULL;
     }
-    call = malloc(sizeof(*call) + ctx_bytes);
+    call = malloc(sizeof(*call) + handler->ctx_bytes);
     check_that(call != NULL, "no memory for a call");
     *call =
         (struct async_call){.line = line,
                             .method = method,
                             .end_ms = request.stays_open ? UINT64_MAX : task_now_ms() + RESPONSE_MS,
-                            .on_response = on_response};
+                            .handler = *handler};
     check_that(grpc_begin(line->channel, &request, &call->grpc, &err) == MS_OK,
                "cannot start a call: %s", err.text);
     ms_queue_append(&line->calls, &call->node);
@@ -148,19 +150,20 @@ static struct async_call *begin(int host, enum v3_call_id method, const void *me
 }
 
 void async_call(int host, enum v3_call_id method, const void *request,
-                async_response_fn *on_response, const void *ctx, size_t ctx_bytes)
+                const struct async_handler *handler, const void *ctx)
 {
-    struct async_call *call = begin(host, method, request, on_response, ctx_bytes);
+    struct async_call *call = begin(host, method, request, handler);
 
     if (call != NULL) {
-        memcpy(call->ctx, ctx, ctx_bytes);
+        memcpy(call->ctx, ctx, handler->ctx_bytes);
+        busy_count++;
     }
 }
 
 struct async_call *async_watch(int host, const struct v3_watch_request *request,
                                async_response_fn *on_response)
 {
-    return begin(host, V3_CALL_WATCH, request, on_response, 0);
+    return begin(host, V3_CALL_WATCH, request, &(struct async_handler){.on_response = on_response});
 }
 
 void async_send(struct async_call *call, const struct v3_watch_request *request)
@@ -186,7 +189,7 @@ static bool deliver(struct async_call *call)
         check_that(message_decode(&response, method->response, encoded, &err) == MS_OK &&
                        message_header(&response) != NULL,
                    "no valid response: %s", method->grpc_path);
-        call->on_response(host, response.fields, call->ctx);
+        call->handler.on_response(host, response.fields, call->ctx);
         message_fini(&response);
         if (call->method != V3_CALL_WATCH) {
             return false;
@@ -195,9 +198,12 @@ static bool deliver(struct async_call *call)
     if (rc == MS_EINTR) {
         return true;
     }
+    unserved_count += rc == MS_EUNAVAILABLE || rc == MS_EDROPPED;
     task_note("request: host %d %s -> %s", host, method->grpc_path, err.text);
     if (call->method == V3_CALL_WATCH) {
-        call->on_response(host, NULL, call->ctx);
+        call->handler.on_response(host, NULL, call->ctx);
+    } else if (rc != MS_EUNAVAILABLE && call->handler.on_rejection != NULL) {
+        call->handler.on_rejection(host, &err, call->ctx);
     }
     return false;
 }
@@ -213,13 +219,22 @@ static void serve(struct line *line)
 
         node = ms_queue_next(&line->calls, node);
         if (!is_active) {
+            busy_count -= call->method != V3_CALL_WATCH;
             ms_queue_remove(&call->node);
             grpc_end(call->grpc);
             free(call);
-        } else if (task_now_ms() > call->end_ms) {
-            disconnect(line);
         }
     }
+}
+
+static bool is_overdue(struct line *line, uint64_t now_ms)
+{
+    MS_QUEUE_FOR_EACH(call, &line->calls, struct async_call, node) {
+        if (now_ms > call->end_ms) {
+            return true;
+        }
+    }
+    return false;
 }
 
 static void serve_all(void)
@@ -240,6 +255,16 @@ void async_disconnect(void)
         disconnect(line);
     }
     serve_all();
+}
+
+bool async_is_busy(void)
+{
+    return busy_count > 0;
+}
+
+unsigned async_unserved_count(void)
+{
+    return unserved_count;
 }
 
 /* ---- the loop ---- */
@@ -286,7 +311,8 @@ static void wait_until(uint64_t end_ns)
     (void)ppoll(fds, COUNT_OF(fds), &(struct timespec){left.quot, left.rem}, NULL);
     for (size_t i = 0; i < LINES; i++) {
         lines[i].needs_service |= fds[i].revents != 0;
-        if (fds[i].revents != 0 && !grpc_is_usable(lines[i].channel)) {
+        if ((fds[i].revents != 0 && !grpc_is_usable(lines[i].channel)) ||
+            is_overdue(&lines[i], now_ns / MS_CLOCK_NS_PER_MS)) {
             disconnect(&lines[i]);
         }
     }

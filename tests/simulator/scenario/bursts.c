@@ -204,7 +204,7 @@ static void *run(void *ctx)
 {
     unsigned elections = monitor_elections();
 
-    begin_at_random();
+    schedule_burst();
     while (!task_clients_stop) {
         async_run(POLL_MS);
         if (elections != monitor_elections() && monitor_elections() > 1 &&
@@ -223,6 +223,11 @@ void bursts_start(uint64_t random)
     keys_init(test_random(&random));
     calm_jitter = (struct jitter){.percent = ONE_OF_NUMBERS(&random, 0, 0, 2), .max_ms = 20};
     random_state = random;
+    begin_burst(0);
+    while (burst.ticks_left > 0 || async_is_busy()) {
+        async_run(POLL_MS);
+    }
+    check_that(async_unserved_count() == 0, "a healthy cluster does not serve a burst");
     thread = task_start(run, NULL);
 }
 

@@ -10,7 +10,7 @@
 
 #include <stdint.h>
 
-/* Starts the client. */
+/* Waits for a first burst, which must be served in full, and starts the client. */
 void bursts_start(uint64_t random);
 
 /* Begins a burst that is aimed at the host, and waits until some of its requests are on the way. */

@@ -2,6 +2,7 @@
 
 #include <sys/param.h>
 
+#include "supervisor/ctl/client/message.h"
 #include "tests/simulator/scenario/async.h"
 #include "tests/simulator/scenario/long_leases.h"
 #include "tests/simulator/scenario/model.h"
@@ -93,8 +94,18 @@ static void on_read(int host, const void *message, const void *ctx)
     read_count++;
 }
 
+static void on_read_rejected(int host, const struct ms_err *err, const void *ctx)
+{
+    const struct read *read = ctx;
+
+    check_that(read->known_revision == 0 || !message_error_has(err, "future revision"),
+               "stale read: revision %" PRId64 " is in the future on host %d", read->revision,
+               host);
+}
+
 static void send_read(int host, struct read read)
 {
+    static const struct async_handler handler = {on_read, on_read_rejected, sizeof(read)};
     struct v3_range_request request = {.key = model_key(read.range.first),
                                        .range_end = model_range_end(read.range),
                                        .limit = read.limit,
@@ -103,10 +114,10 @@ static void send_read(int host, struct read read)
     struct v3_request_op operation = {.which = V3_REQUEST_RANGE, .request_range = &request};
 
     if (read.is_transaction) {
-        async_call(host, V3_CALL_TXN, &(struct v3_txn_request){.success = {&operation, 1}}, on_read,
-                   &read, sizeof(read));
+        async_call(host, V3_CALL_TXN, &(struct v3_txn_request){.success = {&operation, 1}},
+                   &handler, &read);
     } else {
-        async_call(host, V3_CALL_RANGE, &request, on_read, &read, sizeof(read));
+        async_call(host, V3_CALL_RANGE, &request, &handler, &read);
     }
 }
 
@@ -234,8 +245,14 @@ static void on_written(int host, const void *message, const void *ctx)
     }
 }
 
+static void on_write_rejected(int, const struct ms_err *, const void *ctx)
+{
+    model_see_rejection(((const struct write *)ctx)->number);
+}
+
 static void send_write(int host, struct write write)
 {
+    static const struct async_handler handler = {on_written, on_write_rejected, sizeof(write)};
     struct v3_delete_range_request deletion = {.key = model_key(write.deleted.first),
                                                .range_end = model_range_end(write.deleted),
                                                .prev_kv = true};
@@ -261,7 +278,7 @@ static void send_write(int host, struct write write)
                write.method == V3_CALL_TXN   ? (const void *)&txn
                : write.method == V3_CALL_PUT ? (const void *)&puts[write.put.first]
                                              : &deletion,
-               on_written, &write, sizeof(write));
+               &handler, &write);
 }
 
 void keys_write(int host, int reader)

@@ -27,6 +27,9 @@ struct call {
     bool is_followed_up;
 };
 
+#define HANDLER(function) \
+    (&(struct async_handler){.on_response = (function), .ctx_bytes = sizeof(struct call)})
+
 static unsigned check_count;
 
 static struct call call_about(struct lease *lease)
@@ -78,7 +81,7 @@ static void ask(int host, struct call call)
 {
     async_call(host, V3_CALL_LEASE_TIME_TO_LIVE,
                &(struct v3_lease_time_to_live_request){.id = call.known.id, .keys = true},
-               on_time_to_live, &call, sizeof(call));
+               HANDLER(on_time_to_live), &call);
 }
 
 static void on_renewed(int host, const void *message, const void *ctx)
@@ -99,7 +102,7 @@ static void on_renewed(int host, const void *message, const void *ctx)
 static void renew(int host, struct call call)
 {
     async_call(host, V3_CALL_LEASE_KEEP_ALIVE, &(struct v3_lease_keep_alive_request){call.known.id},
-               on_renewed, &call, sizeof(call));
+               HANDLER(on_renewed), &call);
 }
 
 static void on_revoked(int host, const void *message, const void *ctx)
@@ -134,8 +137,8 @@ void long_leases_grant(void)
             const struct call call = call_about(lease);
 
             async_call(host, V3_CALL_LEASE_GRANT,
-                       &(struct v3_lease_grant_request){.ttl = CONFIG_LONG_TTL_S}, on_granted,
-                       &call, sizeof(call));
+                       &(struct v3_lease_grant_request){.ttl = CONFIG_LONG_TTL_S},
+                       HANDLER(on_granted), &call);
         }
     }
 }
@@ -162,8 +165,7 @@ void long_leases_act(uint64_t *random)
     if (task_one_in(random, 4)) {
         call.lease->id = 0;
         async_call(async_any_host(0), V3_CALL_LEASE_REVOKE,
-                   &(struct v3_lease_revoke_request){call.known.id}, on_revoked, &call,
-                   sizeof(call));
+                   &(struct v3_lease_revoke_request){call.known.id}, HANDLER(on_revoked), &call);
     } else {
         call.is_followed_up = true;
         renew(async_any_host(0), call);

@@ -44,7 +44,10 @@ static struct claim {
 } claims[CLAIMS_MAX];
 static size_t claim_count;
 
-static int64_t write_revisions[WRITES_MAX]; /* The revision of each write, or 0. */
+static struct write {
+    int64_t revision; /* 0 until a response has shown its value. */
+    bool is_rejected;
+} writes[WRITES_MAX];
 static uint64_t write_count;
 static int64_t newest_revision = 1;
 
@@ -163,10 +166,10 @@ static void see_value(const struct v3_key_value *kv, struct model_witness witnes
     }
     check_that(number < write_count, "nobody has written a value: %s of host %d", witness.what,
                witness.host);
-    check_that(write_revisions[number] == 0 || write_revisions[number] == kv->mod_revision,
+    check_that(writes[number].revision == 0 || writes[number].revision == kv->mod_revision,
                "a write was applied twice: at revisions %" PRId64 " and %" PRId64,
-               write_revisions[number], kv->mod_revision);
-    write_revisions[number] = kv->mod_revision;
+               writes[number].revision, kv->mod_revision);
+    writes[number].revision = kv->mod_revision;
 }
 
 void model_see_state(unsigned key, int64_t revision, const struct v3_key_value *kv,
@@ -189,6 +192,11 @@ void model_see_state(unsigned key, int64_t revision, const struct v3_key_value *
     set_state(key, revision, state, witness);
 }
 
+void model_see_rejection(uint64_t write)
+{
+    writes[write].is_rejected = true;
+}
+
 void model_see_lease(int64_t lease, int64_t revision, unsigned keys, struct model_witness witness)
 {
     check_that(claim_count < CLAIMS_MAX, "the model is full");
@@ -198,6 +206,10 @@ void model_see_lease(int64_t lease, int64_t revision, unsigned keys, struct mode
 
 void model_check(void)
 {
+    for (const struct write *write = writes; write < writes + write_count; write++) {
+        check_that(!write->is_rejected || write->revision == 0,
+                   "a rejected write was applied: at revision %" PRId64, write->revision);
+    }
     for (unsigned key = 0; key < MODEL_KEYS; key++) {
         for (int64_t revision = 1; revision <= newest_revision; revision++) {
             const struct cell *before = &cells[revision - 1][key];

@@ -64,6 +64,9 @@ int64_t model_revision(void);
 /* Records that the cluster has reached a revision. */
 void model_see_revision(int64_t revision);
 
+/* Records that a write has been rejected, so that no key may ever have its value. */
+void model_see_rejection(uint64_t write);
+
 /* Records that each revision from `first` to `last` has done one of `changes` to the key. */
 void model_see_changes(unsigned key, int64_t first, int64_t last, unsigned changes,
                        struct model_witness witness);
@@ -75,7 +78,7 @@ void model_see_state(unsigned key, int64_t revision, const struct v3_key_value *
 /* Records the set of keys that a lease has at a revision, as a bit mask. */
 void model_see_lease(int64_t lease, int64_t revision, unsigned keys, struct model_witness witness);
 
-/* Checks what follows from the records together: a key that is unchanged keeps its state. */
+/* Checks what follows only from several records, such as the state of an unchanged key. */
 void model_check(void);
 
 #endif
