@@ -49,6 +49,8 @@ enum sim_command {
      * packet from or to the host is half as likely to hold back its connection or its whole link.
      */
     SIM_JITTER,
+    /* Process `a`, if it is on the host, does not run for b microseconds, and cannot tell why. */
+    SIM_HOLD_PROCESS,
 
     /* These affect the packets from `host` to host a. */
     SIM_LINK_LOSS,  /* b percent are lost, and TCP retransmits them. 100 cuts this direction. */

@@ -25,6 +25,7 @@ static const struct limits {
     [SIM_POWER_OFF] = {1, 0, 0, 0},
     [SIM_POWER_ON] = {1, 0, 0, 0},
     [SIM_JITTER] = {1, 0, 100, DAY_US},
+    [SIM_HOLD_PROCESS] = {1, 0, INT_MAX, DAY_US},
     [SIM_LINK_LOSS] = {0, 0, SIM_HOSTS - 1, 100},
     [SIM_LINK_DELAY] = {0, 0, SIM_HOSTS - 1, DAY_US},
     [SIM_LINK_RESET] = {0, 0, SIM_HOSTS - 1, 0},
@@ -46,6 +47,15 @@ void commands_report_directory_sync(int host)
             (call->args[2] >> host & 1) != 0) {
             call->args[1] = host;
             thread->is_waiting = false;
+        }
+    }
+}
+
+static void hold_process(int host, pid_t pid, int64_t span_ns)
+{
+    FOR_EACH_THREAD(thread) {
+        if (thread->process->pid == pid && thread->process->host == host) {
+            thread->held_until_ns = MAX(thread->held_until_ns, shared->now_ns + span_ns);
         }
     }
 }
@@ -84,6 +94,9 @@ static long perform(struct thread *thread, enum sim_command command, int host, i
     case SIM_JITTER:
         hosts[host].jitter_percent = a;
         hosts[host].jitter_max_ns = b * US;
+        break;
+    case SIM_HOLD_PROCESS:
+        hold_process(host, (pid_t)a, b * US);
         break;
     case SIM_LINK_LOSS:
         network_link(host, (int)a)->loss_percent = b;

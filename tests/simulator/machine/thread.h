@@ -74,7 +74,7 @@ struct thread {
     bool is_waiting;
     bool is_in_call;
     bool may_have_signal;
-    int64_t held_until_ns; /* By SIM_JITTER. It is 0 once the thread has run again. */
+    int64_t held_until_ns; /* It is 0 once the thread has run again. */
     struct syscall call;
     struct event_handler fds_handler;
     struct event_loop loop;

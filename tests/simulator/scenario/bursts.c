@@ -16,6 +16,7 @@ enum {
     POLL_MS = 100,
     PAUSE_MAX_MS = 12000, /* Between two bursts. */
     TICKS = 12,
+    HOLD_MAX_MS = 30,
     FLOODS_MAX = 2,
     SETTLE_MS = 300, /* For the responses after the last request. */
 
@@ -39,7 +40,8 @@ static struct {
     int host;
     unsigned ticks_left;
     unsigned gap_max_us;
-    int64_t flood_revision; /* Large values follow this revision, unless it is 0. */
+    enum monitor_worker slow_worker; /* Of that host. MONITOR_WORKERS stands for none. */
+    int64_t flood_revision;          /* Large values follow this revision, unless it is 0. */
 } burst;
 
 static uint64_t random_state;
@@ -75,6 +77,10 @@ static int draw_host(void)
 
 static void tick(void)
 {
+    if (burst.slow_worker != MONITOR_WORKERS && task_one_in(&random_state, 3)) {
+        sim_control(SIM_HOLD_PROCESS, burst.host, monitor_worker(burst.host, burst.slow_worker),
+                    (int64_t)test_random_below(&random_state, HOLD_MAX_MS * MS_US));
+    }
     if (!task_one_in(&random_state, 4)) {
         keys_write(async_any_host(0), burst.host);
     }
@@ -111,6 +117,10 @@ static void begin_burst(int host)
     jitter.only_host = task_one_in(&random_state, 3) ? 0 : burst.host;
     burst.ticks_left = TICKS;
     burst.flood_revision = 0;
+    burst.slow_worker = burst.host == 0 ? MONITOR_WORKERS
+                                        : ONE_OF_NUMBERS(&random_state, MONITOR_APID, MONITOR_RAFTD,
+                                                         MONITOR_STORAGED, MONITOR_STORAGED,
+                                                         MONITOR_WORKERS, MONITOR_WORKERS);
     burst.gap_max_us = ONE_OF_NUMBERS(&random_state, 300, 5000, 20000, 40000);
     task_note("request: a burst at host %d holds back %u%% for up to %u ms", burst.host,
               jitter.percent, jitter.max_ms);

@@ -81,6 +81,17 @@ PROBE(jitter_of_threads)
     CHECK(usleep(1) == 0 && lap_ms() == 0);
 }
 
+PROBE(held_process)
+{
+    const pid_t pid = start_ticks(tick);
+
+    sim_control(SIM_HOLD_PROCESS, 2, pid, 10000000);
+    CHECK(count_ticks() == 10);
+    sim_control(SIM_HOLD_PROCESS, 1, pid, 10000000);
+    CHECK(count_ticks() == 0);
+    CHECK(sleep(10) == 0 && count_ticks() > 0);
+}
+
 PROBE(parent_death)
 {
     const pid_t pid = start_ticks(supervise_tick);
