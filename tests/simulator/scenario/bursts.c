@@ -1,5 +1,7 @@
 #include "tests/simulator/scenario/bursts.h"
 
+#include <sys/param.h>
+
 #include "common/ipc/lease_info.h"
 #include "storaged/state_machine/lessor.h"
 #include "tests/simulator/scenario/async.h"
@@ -17,6 +19,7 @@ enum {
     PAUSE_MAX_MS = 12000, /* Between two bursts. */
     TICKS = 12,
     HOLD_MAX_MS = 30,
+    AIMED_GAP_MAX_US = 5000,
     FLOODS_MAX = 2,
     SETTLE_MS = 300, /* For the responses after the last request. */
 
@@ -38,6 +41,7 @@ struct jitter {
 
 static struct {
     int host;
+    bool is_aimed; /* A fault is about to hit that host. */
     unsigned ticks_left;
     unsigned gap_max_us;
     enum monitor_worker slow_worker; /* Of that host. MONITOR_WORKERS stands for none. */
@@ -82,7 +86,7 @@ static void tick(void)
                     (int64_t)test_random_below(&random_state, HOLD_MAX_MS * MS_US));
     }
     if (!task_one_in(&random_state, 4)) {
-        keys_write(async_any_host(0), burst.host);
+        keys_write(burst.is_aimed ? draw_host() : async_any_host(0), burst.host);
     }
     if (task_one_in(&random_state, 3)) {
         keys_read(draw_host());
@@ -116,6 +120,7 @@ static void begin_burst(int host)
     /* A member that falls behind differs more from the others than one among slow members. */
     jitter.only_host = task_one_in(&random_state, 3) ? 0 : burst.host;
     burst.ticks_left = TICKS;
+    burst.is_aimed = false;
     burst.flood_revision = 0;
     burst.slow_worker = burst.host == 0 ? MONITOR_WORKERS
                                         : ONE_OF_NUMBERS(&random_state, MONITOR_APID, MONITOR_RAFTD,
@@ -153,6 +158,9 @@ static void begin_at_random(void)
 static void begin_aimed(void)
 {
     begin_burst(aimed_host);
+    /* The fault must meet writes that the host has proposed, and will have to resend. */
+    burst.gap_max_us = MIN(burst.gap_max_us, AIMED_GAP_MAX_US);
+    burst.is_aimed = true;
     schedule_burst();
 }
 
