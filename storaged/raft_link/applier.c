@@ -178,11 +178,6 @@ const struct history_size *applier_history_size(const struct applier *applier)
     return apply_history_size(applier->options.apply);
 }
 
-uint64_t applier_live_bytes(const struct applier *applier)
-{
-    return apply_live_size(applier->options.apply)->bytes;
-}
-
 bool applier_is_mirrored(const struct applier *applier)
 {
     const struct ms_standby *standby = apply_standby(applier->options.apply);

@@ -152,9 +152,6 @@ const struct ms_store_meta *applier_meta(const struct applier *applier);
  */
 const struct history_size *applier_history_size(const struct applier *applier);
 
-/* Returns the size of the current keys and values, without their history. */
-uint64_t applier_live_bytes(const struct applier *applier);
-
 /* Returns true if the cluster is a standby whose history was written by a mirror. */
 bool applier_is_mirrored(const struct applier *applier);
 

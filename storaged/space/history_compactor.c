@@ -8,6 +8,7 @@
 #include "common/kv/command.h"
 #include "common/node/event.h"
 #include "storaged/disk/node_dirs.h"
+#include "storaged/state_machine/live_size.h"
 #include "storaged/state_machine/revision_times.h"
 
 /* Minimum interval between two reads of the time at which the history starts. */
@@ -178,12 +179,11 @@ void history_compactor_run(struct history_compactor *compactor, struct ms_instan
 {
     const struct ms_store_meta *meta = applier_meta(compactor->applier);
     const struct history_size *size = applier_history_size(compactor->applier);
-    const uint64_t live_bytes = applier_live_bytes(compactor->applier);
     struct retention_decision decision;
     struct retention_input input;
     struct ms_raft_status status;
+    struct live_size *live;
 
-    compactor->peak_live_bytes = MAX(compactor->peak_live_bytes, live_bytes);
     /*
      * Decide about a compaction at most once per interval. Decide sooner if the history has grown
      * quickly, because large values can push it over its limit within one interval.
@@ -195,6 +195,7 @@ void history_compactor_run(struct history_compactor *compactor, struct ms_instan
     if (meta->compact_revision < compactor->proposed_revision && now.ns < compactor->retry_at.ns) {
         return;
     }
+    live = apply_live_size(applier_state_machine(compactor->applier));
     input = (struct retention_input){
         .config = compactor->config,
         .size = size,
@@ -202,8 +203,8 @@ void history_compactor_run(struct history_compactor *compactor, struct ms_instan
         .revision = meta->revision,
         .compact_revision = meta->compact_revision,
         .hold = oldest_hold(compactor->page),
-        .live_bytes = live_bytes,
-        .peak_live_bytes = compactor->peak_live_bytes,
+        .live_bytes = live->bytes,
+        .peak_live_bytes = live->peak_bytes,
         .has_full_follower = ms_status_get(&compactor->page->raftd.has_full_follower) != 0,
         .is_leader = ms_status_page_read(compactor->page, false, &status) == MS_OK &&
                      status.role == MS_RAFT_LEADER,
@@ -212,7 +213,7 @@ void history_compactor_run(struct history_compactor *compactor, struct ms_instan
     decision = retention_decide(&compactor->retention, &input);
     compactor->decide_at = ms_clock_add_ms(now, HISTORY_COMPACTOR_INTERVAL_MS);
     compactor->bytes_at_decision = size->bytes;
-    compactor->peak_live_bytes = live_bytes;
+    live->peak_bytes = live->bytes;
     compactor->budget->input.history_limit_bytes = decision.limit_bytes;
     publish_size(compactor, &input, decision.limit_bytes);
     publish_start(compactor, &input);

@@ -44,8 +44,7 @@ struct history_compactor {
     struct ms_instant log_at;
     /* size of the MVCC history when the compactor last checked whether a compaction was due */
     uint64_t bytes_at_decision;
-    uint64_t peak_live_bytes; /* since then */
-    bool lacks_inodes;        /* true if that is why the disk is full */
+    bool lacks_inodes; /* true if that is why the disk is full */
     /* When the history's start was last looked up, and the first revision that it dates, or 0. */
     struct ms_instant dated_at;
     uint64_t dated_revision;

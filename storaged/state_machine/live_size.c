@@ -58,6 +58,7 @@ void live_size_change(struct live_size *size, const struct engine_change *change
     if (added != removed && (size->is_complete || ms_key_compare(kv->key, kv->key_bytes, size->last,
                                                                  size->last_bytes) <= 0)) {
         size->bytes += added - removed;
+        size->peak_bytes = size->bytes > size->peak_bytes ? size->bytes : size->peak_bytes;
         size->is_stored = false;
     }
 }
