@@ -107,14 +107,22 @@ def parse_arguments():
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=int, default=2, help="duration of each measurement")
     parser.add_argument("--keys", type=int, default=single.MILLION,
-                        help="number of keys for the parts list, million, growth and catchup; "
+                        help="number of keys for the parts list, million and catchup; "
                              "the part maintenance uses a tenth of it")
     parser.add_argument("--sample-pages", type=int, default=1, metavar="N",
                         help="estimate etcd's time for the list from one page in N")
     parser.add_argument("--watches", type=int, default=single.MILLION,
                         help="number of idle watches for the part watch")
     parser.add_argument("--minutes", type=int, default=60, help="duration of the part small")
+    parser.add_argument("--rows", default="*", help="comma-separated globs that select rows of the part growth")
+    parser.add_argument("--scale", type=float, default=1, help="factor for the sizes of the part growth")
     args = parser.parse_args()
+    try:
+        args.rows = growth.select(args.rows)
+    except ValueError as error:
+        parser.error(str(error))
+    if not args.scale > 0:
+        parser.error("--scale must be positive")
     args.parts = names if args.parts == "all" else args.parts.split(",")
     if unknown := [part for part in args.parts if part not in names]:
         parser.error(f"there is no part {unknown[0]!r}; choose from {','.join(names)}")
