@@ -13,18 +13,30 @@
 /* The steps take turns on HOST_RESTORED. */
 static pthread_mutex_t lock = PTHREAD_RECURSIVE_MUTEX_INITIALIZER_NP;
 
-static void await_election(int host)
+void copies_await_election(int host)
 {
     monitor_allow(HOST_BIT(host), SYMPTOM_ELECTION);
     rpc_await_serving(host);
     monitor_forbid(HOST_BIT(host), SYMPTOM_ELECTION);
 }
 
-static void start_single_node(int host)
+static void start_single_node(int host, const char *options)
 {
-    machine_install(host, ROLE_OUTSIDER, "--id 1 --cluster %s",
+    machine_install(host, ROLE_OUTSIDER, "%s --id 1 --cluster %s", options,
                     machine_urls(HOST_BIT(host), CONFIG_PEER_PORT).text);
-    await_election(host);
+    copies_await_election(host);
+}
+
+void copies_start_spare(const char *options)
+{
+    (void)pthread_mutex_lock(&lock);
+    start_single_node(HOST_RESTORED, options);
+}
+
+void copies_erase_spare(void)
+{
+    machine_erase(HOST_RESTORED);
+    (void)pthread_mutex_unlock(&lock);
 }
 
 /* Restores a source that must have all writes up to `revision`. */
@@ -41,7 +53,7 @@ static void restore(const char *source, const char *option, uint64_t revision, b
         "a restore failed: %s %s", source, option);
     /* What the command has reported as restored must be durable. */
     machine_restart(HOST_BIT(HOST_RESTORED), HOLD_OFF);
-    start_single_node(HOST_RESTORED);
+    start_single_node(HOST_RESTORED, "");
     bank_check_copy(HOST_RESTORED, revision, may_renumber);
     machine_erase(HOST_RESTORED);
     (void)pthread_mutex_unlock(&lock);
@@ -194,13 +206,13 @@ bool copies_promote_standby(struct step *step)
         return false;
     }
     is_running = true;
-    start_single_node(HOST_STANDBY);
+    start_single_node(HOST_STANDBY, "");
     is_filled = fill_standby(step, &standby, &revision);
     if (is_filled) {
         check_that(process_ctl("mirror promote -e %s --user " RPC_ROOT_LOGIN, standby.text),
                    "the promotion failed");
         machine_restart(HOST_BIT(HOST_STANDBY), HOLD_OFF);
-        await_election(HOST_STANDBY);
+        copies_await_election(HOST_STANDBY);
         bank_check_copy(HOST_STANDBY, revision, false);
     }
     machine_erase(HOST_STANDBY);

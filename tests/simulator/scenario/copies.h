@@ -6,6 +6,15 @@
 
 #include "tests/simulator/scenario/step.h"
 
+/* Waits until a separate node, which has just started, serves. */
+void copies_await_election(int host);
+
+/* Waits until HOST_RESTORED is free, and starts an empty node there with additional options. */
+void copies_start_spare(const char *options);
+
+/* Erases that node, and frees its host. */
+void copies_erase_spare(void);
+
 /* Restores the newest state in the backup directory, or a revision in its archive. */
 bool copies_restore_backup(struct step *step);
 

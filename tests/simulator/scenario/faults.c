@@ -15,6 +15,7 @@
 #include "tests/simulator/scenario/monitor.h"
 #include "tests/simulator/scenario/procedures.h"
 #include "tests/simulator/scenario/rest.h"
+#include "tests/simulator/scenario/retention.h"
 #include "tests/simulator/scenario/task.h"
 
 /* All hosts except that of the clients. */
@@ -379,6 +380,7 @@ const struct step_kind fault_kinds[] = {
     {"restore", copies_restore_backup, 1, STEP_PROCEDURE, 0},
     {"restore-etcd", copies_restore_etcd_snapshot, 1, STEP_PROCEDURE, 0},
     {"restore-member", copies_restore_member, 1, MAINTENANCE, HALTS},
+    {"small-quota", retention_exceed_quota, 1, STEP_PROCEDURE, 0},
     {"standby", copies_promote_standby, 1, STEP_PROCEDURE, 0},
     {"upgrade", procedure_upgrade, 1, MAINTENANCE | STEP_ROAMS, HALTS},
     {NULL, NULL, 0, 0, 0},
