@@ -569,6 +569,7 @@ void auth_destroy(struct auth *auth)
 {
     if (auth != NULL) {
         passwords_destroy(auth->passwords);
+        secret_cache_fini(&auth->identifier.tokens);
         sodium_memzero(auth->secret_key, sizeof(auth->secret_key));
         free(auth);
     }

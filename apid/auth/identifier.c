@@ -136,7 +136,8 @@ static struct identity identify_token(struct identifier *identifier, const struc
                                                          token.claims.user >= state->next_id};
     }
     if (cached == NULL) {
-        secret_cache_add(&identifier->tokens, text.data, text.len_bytes, &token.claims);
+        secret_cache_add(&identifier->tokens, text.data, text.len_bytes, &token.claims,
+                         state->count);
     }
     /* A user without a role must not be able to fill the page, and so end the logins of others. */
     *extend_at_ms =

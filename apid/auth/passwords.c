@@ -89,7 +89,8 @@ struct passwords {
     enum scope turn;
     /* counter from which origin.position is assigned */
     uint64_t last_position;
-    uint64_t due_ns; /* when passwords_pump() must next look at the active queues */
+    uint64_t due_ns;  /* when passwords_pump() must next look at the active queues */
+    size_t auth_rows; /* the size of the auth state at the last login */
     struct secret_cache correct;
     /* a separate cache, so that guesses cannot evict correct passwords */
     struct secret_cache wrong;
@@ -305,8 +306,7 @@ static void run_hasher(void *ctx)
 
 static void on_hasher_done(void *ctx)
 {
-    /* The caches need only their keys, but take an entry without a user to be unused. */
-    static const struct token_claims present = {.user = MS_USER_SYSTEM};
+    static const struct token_claims present; /* The caches need only their keys. */
     struct hasher *hasher = ctx;
     struct passwords *passwords = hasher->passwords;
     struct password_job *job = hasher->job;
@@ -319,9 +319,10 @@ static void on_hasher_done(void *ctx)
         hasher->queue->is_running = false;
         if (hasher->rc == MS_OK) {
             key->source = 0;
-            secret_cache_add(&passwords->correct, key, key_bytes(key), &present);
+            secret_cache_add(&passwords->correct, key, key_bytes(key), &present,
+                             passwords->auth_rows);
         } else if (hasher->rc == MS_EPERM) {
-            secret_cache_add(&passwords->wrong, key, key_bytes(key), &present);
+            secret_cache_add(&passwords->wrong, key, key_bytes(key), &present, 0);
             count_guess(hasher->queue);
         }
     }
@@ -412,6 +413,7 @@ static void advance(struct passwords *passwords, struct login_queue *queue,
     while ((job = first_job(&queue->jobs)) != NULL && queue->ready_at.ns <= now.ns) {
         const uint32_t user = look_up_user(job, state);
 
+        passwords->auth_rows = state->count;
         if (is_in_cache(&passwords->correct, 0, user, job->attempt.password)) {
             complete(job, MS_OK);
         } else if (is_in_cache(&passwords->wrong, source_of(passwords, &job->attempt), user,
@@ -652,6 +654,8 @@ void passwords_destroy(struct passwords *passwords)
     while ((queue = MS_QUEUE_FIRST(&passwords->idle, struct login_queue, link)) != NULL) {
         destroy_queue(passwords, queue);
     }
+    secret_cache_fini(&passwords->correct);
+    secret_cache_fini(&passwords->wrong);
     ms_heap_fini(&passwords->rejections);
     ms_hash_table_fini(&passwords->queues);
     ms_hash_table_fini(&passwords->origins);
