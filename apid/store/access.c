@@ -37,16 +37,13 @@ void access_out_of_memory(void)
     _exit(MS_EXIT_INTERNAL);
 }
 
-bool access_on_state(struct store *store, const uint8_t *data, size_t len_bytes)
+static int replace_state(struct store *store, const uint8_t *data, size_t len_bytes)
 {
     struct ms_auth received;
     int rc;
 
     ms_auth_init(&received);
     rc = ms_auth_decode(&received, data, len_bytes);
-    if (rc == MS_ENOMEM) {
-        access_out_of_memory();
-    }
     /*
      * Never go back to an older auth state, because that could restore revoked permissions.
      * storaged can send an older state while it replays the log after a restart.
@@ -54,11 +51,23 @@ bool access_on_state(struct store *store, const uint8_t *data, size_t len_bytes)
     if (rc == MS_OK && received.index >= store->auth.index) {
         ms_auth_fini(&store->auth);
         store->auth = received;
-        store->view.auth_index = received.index;
         store->has_auth = true;
     } else {
         ms_auth_fini(&received);
     }
+    return rc;
+}
+
+bool access_on_state(struct store *store, const uint8_t *data, size_t len_bytes)
+{
+    const int rc = ms_auth_are_changes(data, len_bytes)
+                       ? ms_auth_replay(&store->auth, data, len_bytes)
+                       : replace_state(store, data, len_bytes);
+
+    if (rc == MS_ENOMEM) {
+        access_out_of_memory();
+    }
+    store->view.auth_index = store->auth.index;
     return rc == MS_OK;
 }
 

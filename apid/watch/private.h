@@ -256,10 +256,10 @@ struct watch_hub {
     struct ms_queue progress_requests;
     struct ms_queue waiting; /* Streams waiting for their on_ready callback. */
     /*
-     * Log index of the auth state (users and roles) at the last check of all watches' permissions.
-     * The check is repeated when that index changes or must_authorize is set.
+     * The revoked_revision of the users and roles at the last check of all watches' permissions.
+     * The check is repeated when that revision changes or must_authorize is set.
      */
-    raft_index auth_index;
+    uint64_t revoked_revision;
     bool must_authorize;
     bool is_auth_disabled; /* As of the last call of streams_authorize(). */
     bool is_draining;

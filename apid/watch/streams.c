@@ -270,10 +270,10 @@ void streams_authorize(struct watch_hub *hub)
 
     hub->is_auth_disabled = auth != NULL && !auth->is_enabled;
     if (auth == NULL || !auth->is_enabled ||
-        (auth->index == hub->auth_index && !hub->must_authorize)) {
+        (auth->revoked_revision == hub->revoked_revision && !hub->must_authorize)) {
         return;
     }
-    hub->auth_index = auth->index;
+    hub->revoked_revision = auth->revoked_revision;
     hub->must_authorize = false;
     for (int i = 0; i < WATCH_INTERVAL_COUNT; i++) {
         struct ms_queue_node *node = ms_queue_first(&hub->streams[i]);

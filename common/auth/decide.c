@@ -1,7 +1,10 @@
 /*
- * The permissions of all roles of a user are merged into sorted, disjoint intervals: one list for
- * reading and one for writing. Access to a key range is permitted if one merged interval contains
- * the whole range. The range can thus span permissions from several roles.
+ * A user's permissions are merged into sorted, disjoint intervals: one list for reading and one for
+ * writing. Access to a key range is permitted if the intervals cover all of it. The range can thus
+ * span permissions from several roles.
+ *
+ * A large role has lists of its own, which its users share. The lists are therefore never much
+ * larger than the auth state, and none has to be evicted.
  */
 #include "common/auth/decide.h"
 
@@ -9,8 +12,8 @@
 
 #include "common/auth/private.h"
 
-/* The cached permissions of all users are dropped when they exceed this size. */
-#define GRANTS_BYTES_MAX ((size_t)16 << 20)
+/* A role with up to this many permissions is merged into the lists of each of its users. */
+#define SMALL_ROLE_MAX 4
 
 /* The keys from `start` up to but excluding `end`. An empty `end` means that there is no end. */
 struct interval {
@@ -27,6 +30,8 @@ struct ms_auth_grants {
     bool is_root;
     struct intervals readable;
     struct intervals writable;
+    struct ms_auth_row **large_roles; /* in the same allocation */
+    size_t large_count;
     struct interval storage[];
 };
 
@@ -103,52 +108,154 @@ static void add_permissions(struct ms_auth_grants *grants, struct ms_auth_rows p
     }
 }
 
-/*
- * Collects the permissions of all of the user's roles and caches them in user->grants. Returns
- * MS_ENOMEM on failure.
- */
-static int cache_grants(struct ms_auth *auth, struct ms_auth_row *user)
+/* Returns empty lists with space for the permissions and the large roles, or NULL. */
+static struct ms_auth_grants *create_grants(size_t permissions, size_t large_roles)
+{
+    struct ms_auth_grants *grants =
+        malloc(sizeof(*grants) + 2 * permissions * sizeof(grants->storage[0]) +
+               large_roles * sizeof(struct ms_auth_row *));
+
+    if (grants != NULL) {
+        *grants =
+            (struct ms_auth_grants){.readable.items = grants->storage,
+                                    .writable.items = grants->storage + permissions,
+                                    .large_roles = (void *)(grants->storage + 2 * permissions)};
+    }
+    return grants;
+}
+
+/* Returns the row of a granted role if it is large, and otherwise NULL. */
+static struct ms_auth_row *large_role(const struct ms_auth *auth,
+                                      const struct ms_auth_row *granted_role)
+{
+    return permissions_of(auth, granted_role).count > SMALL_ROLE_MAX
+               ? ms_auth_find(auth, MS_AUTH_ADD_ROLE, granted_role->value.argument)
+               : NULL;
+}
+
+static int cache_user(const struct ms_auth *auth, struct ms_auth_row *user)
 {
     const struct ms_auth_rows roles = ms_auth_named(auth, MS_AUTH_GRANT_ROLE, user->value.name);
     struct ms_auth_grants *grants;
-    size_t size_bytes;
     size_t count = 0;
 
     for (size_t i = 0; i < roles.count; i++) {
-        count += permissions_of(auth, roles.items[i]).count;
+        if (large_role(auth, roles.items[i]) == NULL) {
+            count += permissions_of(auth, roles.items[i]).count;
+        }
     }
-    size_bytes = sizeof(*grants) + 2 * count * sizeof(grants->storage[0]);
-    if (auth->grants_bytes + size_bytes > GRANTS_BYTES_MAX) {
-        ms_auth_drop_grants(auth);
-    }
-    grants = malloc(size_bytes);
+    grants = create_grants(count, roles.count);
     if (grants == NULL) {
         return MS_ENOMEM;
     }
     grants->is_root = ms_auth_has_role(auth, user->value.name, MS_AUTH_ROOT);
-    grants->readable = (struct intervals){.items = grants->storage};
-    grants->writable = (struct intervals){.items = grants->storage + count};
     for (size_t i = 0; i < roles.count; i++) {
-        add_permissions(grants, permissions_of(auth, roles.items[i]));
+        struct ms_auth_row *role = large_role(auth, roles.items[i]);
+
+        if (role != NULL) {
+            grants->large_roles[grants->large_count++] = role;
+        } else {
+            add_permissions(grants, permissions_of(auth, roles.items[i]));
+        }
     }
     merge(&grants->readable);
     merge(&grants->writable);
-    auth->grants_bytes += size_bytes;
     user->grants = grants;
     return MS_OK;
 }
 
+static int cache_role(const struct ms_auth *auth, struct ms_auth_row *role)
+{
+    const struct ms_auth_rows permissions =
+        ms_auth_named(auth, MS_AUTH_GRANT_PERMISSION, role->value.name);
+
+    role->grants = create_grants(permissions.count, 0);
+    if (role->grants == NULL) {
+        return MS_ENOMEM;
+    }
+    add_permissions(role->grants, permissions);
+    merge(&role->grants->readable);
+    merge(&role->grants->writable);
+    return MS_OK;
+}
+
+/* Builds the missing lists of a user and of its large roles. Returns MS_ENOMEM on failure. */
+static int cache_grants(const struct ms_auth *auth, struct ms_auth_row *user)
+{
+    if (user->grants == NULL) {
+        MS_TRY(cache_user(auth, user));
+    }
+    for (size_t i = 0; i < user->grants->large_count; i++) {
+        if (user->grants->large_roles[i]->grants == NULL) {
+            MS_TRY(cache_role(auth, user->grants->large_roles[i]));
+        }
+    }
+    return MS_OK;
+}
+
+static void forget(const struct ms_auth *auth, enum ms_auth_action action, struct ms_bytes name)
+{
+    struct ms_auth_row *row = ms_auth_find(auth, action, name);
+
+    if (row != NULL) {
+        free(row->grants);
+        row->grants = NULL;
+    }
+}
+
+void ms_auth_forget_grants(struct ms_auth *auth, const struct ms_auth_change *row)
+{
+    const struct ms_auth_row *holder = NULL;
+
+    if (row->action == MS_AUTH_GRANT_ROLE) {
+        forget(auth, MS_AUTH_ADD_USER, row->name);
+    }
+    if (row->action == MS_AUTH_GRANT_PERMISSION) {
+        forget(auth, MS_AUTH_ADD_ROLE, row->name);
+    }
+    if (row->action == MS_AUTH_ADD_ROLE ||
+        (row->action == MS_AUTH_GRANT_PERMISSION &&
+         ms_auth_named(auth, MS_AUTH_GRANT_PERMISSION, row->name).count <= SMALL_ROLE_MAX)) {
+        while ((holder = ms_auth_next_holder(auth, row->name, holder)) != NULL) {
+            forget(auth, MS_AUTH_ADD_USER, holder->value.name);
+        }
+    }
+}
+
 /* ---- ranges ---- */
 
-/* Returns true if every possible key in the range lies in one of the intervals. */
-static bool covers(const struct intervals *list, const struct ms_key_range *range)
+/* Returns the interval that contains `key` in one of the two lists, or NULL. */
+static const struct interval *find_interval(const struct ms_auth_grants *grants, unsigned access,
+                                            struct ms_bytes key)
 {
-    static const uint8_t lowest_key;
-    struct ms_bytes start = {range->key, range->key_bytes};
-    struct ms_bytes end = {range->end, ms_key_range_is_open(range) ? 0 : range->end_bytes};
+    const struct intervals *list = access == MS_AUTH_READ ? &grants->readable : &grants->writable;
     const struct interval *found;
     size_t low = 0;
     size_t high = list->count;
+
+    while (low < high) {
+        const size_t middle = low + (high - low) / 2;
+
+        if (ms_bytes_compare(list->items[middle].start, key) <= 0) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    if (low == 0) {
+        return NULL;
+    }
+    found = &list->items[low - 1];
+    return found->end.len_bytes == 0 || ms_bytes_compare(key, found->end) < 0 ? found : NULL;
+}
+
+/* Returns true if a user has one kind of access to every possible key in the range. */
+static bool covers(const struct ms_auth_grants *user, unsigned access,
+                   const struct ms_key_range *range)
+{
+    static const uint8_t lowest_key;
+    struct ms_bytes start = {range->key, range->key_bytes};
+    const struct ms_bytes end = {range->end, ms_key_range_is_open(range) ? 0 : range->end_bytes};
 
     if (start.len_bytes == 0) {
         start = (struct ms_bytes){&lowest_key, 1};
@@ -156,23 +263,22 @@ static bool covers(const struct intervals *list, const struct ms_key_range *rang
     if (end.len_bytes > 0 && ms_bytes_compare(end, start) <= 0) {
         return true; /* the range is empty */
     }
-    while (low < high) {
-        const size_t middle = low + (high - low) / 2;
+    /* Each list in turn moves `start` past the keys that it permits, until none can. */
+    for (size_t i = 0, misses = 0; misses <= user->large_count;
+         i = i < user->large_count ? i + 1 : 0) {
+        const struct interval *found =
+            find_interval(i == 0 ? user : user->large_roles[i - 1]->grants, access, start);
 
-        if (ms_bytes_compare(list->items[middle].start, start) <= 0) {
-            low = middle + 1;
+        if (found == NULL) {
+            misses++;
+        } else if (ms_key_range_is_single(range) || reaches(found, end)) {
+            return true;
         } else {
-            high = middle;
+            start = found->end;
+            misses = 0;
         }
     }
-    if (low == 0) {
-        return false;
-    }
-    found = &list->items[low - 1];
-    if (ms_key_range_is_single(range)) {
-        return found->end.len_bytes == 0 || ms_bytes_compare(start, found->end) < 0;
-    }
-    return reaches(found, end);
+    return false;
 }
 
 /* ---- requests; each check returns MS_OK, MS_EPERM or an error of check_lease ---- */
@@ -185,8 +291,8 @@ struct check {
 
 static int check_range(struct check *check, const struct ms_key_range *range, unsigned access)
 {
-    if (((access & MS_AUTH_READ) == 0 || covers(&check->grants->readable, range)) &&
-        ((access & MS_AUTH_WRITE) == 0 || covers(&check->grants->writable, range))) {
+    if (((access & MS_AUTH_READ) == 0 || covers(check->grants, MS_AUTH_READ, range)) &&
+        ((access & MS_AUTH_WRITE) == 0 || covers(check->grants, MS_AUTH_WRITE, range))) {
         return MS_OK;
     }
     check->denied_key = (struct ms_bytes){range->key, range->key_bytes};
@@ -296,9 +402,7 @@ int ms_auth_decide(struct ms_auth *auth, uint32_t user, const struct ms_auth_req
         out->code = user == MS_USER_ANONYMOUS ? MS_RESULT_NO_CREDENTIALS : MS_RESULT_INVALID_TOKEN;
         return MS_OK;
     }
-    if (row->grants == NULL && cache_grants(auth, row) != MS_OK) {
-        return MS_ENOMEM;
-    }
+    MS_TRY(cache_grants(auth, row));
     check.grants = row->grants;
     rc = row->grants->is_root ? MS_OK : check_request(&check, auth, row->value.name);
     if (rc == MS_OK) {

@@ -20,7 +20,28 @@ struct ms_auth_row *ms_auth_insert(struct ms_auth *auth, const struct ms_auth_ch
 /* Frees a row. The caller removes the pointer from auth->rows. */
 void ms_auth_free_row(struct ms_auth *auth, struct ms_auth_row *row);
 
-/* Frees the cached permissions of all users. */
-void ms_auth_drop_grants(struct ms_auth *auth);
+/* Returns the position of a row in auth->rows. */
+size_t ms_auth_position(const struct ms_auth *auth, const struct ms_auth_row *row);
+
+/*
+ * Returns the next MS_AUTH_GRANT_ROLE row of a role after `previous`, in no particular order, or
+ * NULL at the end. Pass NULL to get the first.
+ */
+struct ms_auth_row *ms_auth_next_holder(const struct ms_auth *auth, struct ms_bytes role,
+                                        const struct ms_auth_row *previous);
+
+/* Frees the cached permissions that depend on `row`, before it is added or removed (decide.c). */
+void ms_auth_forget_grants(struct ms_auth *auth, const struct ms_auth_change *row);
+
+/* Appends a change, and the header that resulted, to the journal. Returns MS_ENOMEM on failure. */
+int ms_auth_journal_add(struct ms_auth *auth, const struct ms_auth_change *change,
+                        const uint8_t header[static MS_AUTH_HEADER_BYTES]);
+
+/*
+ * Takes the first change and its header from the output of ms_auth_changes_since(), into which they
+ * point. Returns MS_ECORRUPT if it is malformed.
+ */
+int ms_auth_journal_next(struct ms_bytes *changes, struct ms_auth_change *change,
+                         const uint8_t **header);
 
 #endif

@@ -10,9 +10,18 @@
 /* Size of the ID and the length that precede each record in the output of ms_auth_encode(). */
 #define FRAME_BYTES 8
 
+static uint64_t hash_of_holder(const struct ms_hash_table *table, const struct ms_hash_node *node)
+{
+    const struct ms_bytes role =
+        MS_CONTAINER_OF(node, const struct ms_auth_row, holder)->value.argument;
+
+    return ms_hash_table_hash(table, role.data, role.len_bytes);
+}
+
 void ms_auth_init(struct ms_auth *auth)
 {
-    *auth = (struct ms_auth){.revision = 1, .next_id = 1};
+    *auth = (struct ms_auth){.revision = 1, .revoked_revision = 1, .next_id = 1};
+    ms_hash_table_init(&auth->by_role, hash_of_holder);
     ms_hash_table_init(&auth->by_id, ms_hash_of_sequential_id);
 }
 
@@ -23,7 +32,9 @@ void ms_auth_fini(struct ms_auth *auth)
         free(auth->rows[i]);
     }
     free(auth->rows);
+    free(auth->journal.data);
     ms_hash_table_fini(&auth->by_id);
+    ms_hash_table_fini(&auth->by_role);
     *auth = (struct ms_auth){0};
 }
 
@@ -123,6 +134,30 @@ struct ms_auth_row *ms_auth_find_id(const struct ms_auth *auth, enum ms_auth_act
     return row != NULL && row->value.action == action ? row : NULL;
 }
 
+size_t ms_auth_position(const struct ms_auth *auth, const struct ms_auth_row *row)
+{
+    return count_before(auth, &row->value, BY_ALL, false);
+}
+
+struct ms_auth_row *ms_auth_next_holder(const struct ms_auth *auth, struct ms_bytes role,
+                                        const struct ms_auth_row *previous)
+{
+    const struct ms_hash_table *table = &auth->by_role;
+    struct ms_hash_node *node =
+        previous != NULL
+            ? previous->holder.next
+            : ms_hash_table_find(table, ms_hash_table_hash(table, role.data, role.len_bytes));
+
+    for (; node != NULL; node = node->next) {
+        struct ms_auth_row *row = MS_CONTAINER_OF(node, struct ms_auth_row, holder);
+
+        if (ms_bytes_equal(row->value.argument, role)) {
+            return row;
+        }
+    }
+    return NULL;
+}
+
 bool ms_auth_has_any_role(const struct ms_auth *auth, uint32_t user)
 {
     const struct ms_auth_row *row = ms_auth_find_id(auth, MS_AUTH_ADD_USER, user);
@@ -159,6 +194,12 @@ static struct ms_auth_row *add_row(struct ms_auth *auth, uint32_t id,
     row->encoded_bytes = encoded_bytes;
     ms_auth_change_encode(value, row->encoded);
     (void)ms_auth_change_decode(row->encoded, encoded_bytes, &row->value); /* `value` is valid */
+    if (value->action == MS_AUTH_GRANT_ROLE &&
+        ms_hash_table_add(&auth->by_role, &row->holder) != MS_OK) {
+        ms_hash_table_remove(&auth->by_id, &row->node.link);
+        free(row);
+        return NULL;
+    }
     memmove(auth->rows + at + 1, auth->rows + at,
             (auth->count - at) * sizeof(struct ms_auth_row *));
     auth->rows[at] = row;
@@ -178,19 +219,11 @@ void ms_auth_free_row(struct ms_auth *auth, struct ms_auth_row *row)
     auth->size_bytes -= row->encoded_bytes + MS_AUTH_ROW_COST_BYTES;
     auth->is_enabled = auth->is_enabled && row->value.action != MS_AUTH_ENABLE;
     ms_hash_table_remove(&auth->by_id, &row->node.link);
+    if (row->value.action == MS_AUTH_GRANT_ROLE) {
+        ms_hash_table_remove(&auth->by_role, &row->holder);
+    }
     free(row->grants);
     free(row);
-}
-
-void ms_auth_drop_grants(struct ms_auth *auth)
-{
-    const struct ms_auth_rows users = ms_auth_all(auth, MS_AUTH_ADD_USER);
-
-    for (size_t i = 0; i < users.count; i++) {
-        free(users.items[i]->grants);
-        users.items[i]->grants = NULL;
-    }
-    auth->grants_bytes = 0;
 }
 
 /* ---- loading and copying ---- */
@@ -242,6 +275,7 @@ static int load_header(struct ms_auth *auth, const uint8_t *value, size_t value_
     }
     auth->index = header.index;
     auth->revision = header.revision;
+    auth->revoked_revision = header.revision;
     auth->next_id = (uint32_t)header.next_id;
     return MS_OK;
 }

@@ -1,6 +1,6 @@
 /*
  * The auth state: the replicated users, roles and permissions. storaged updates it when it applies
- * MS_COMMAND_AUTH, and sends a copy to apid.
+ * MS_COMMAND_AUTH, and sends apid a copy and then each change.
  *
  * The state is a sorted table. Each row is the change that created it (common/kv/auth_change.h), so
  * rows and changes share one encoding. Six actions create rows:
@@ -58,16 +58,28 @@ struct ms_auth_row {
      * password hash can be used as a C string.
      */
     struct ms_auth_change value;
-    /* if the row is a user, the user's permissions as cached by ms_auth_decide(); may be NULL */
+    struct ms_hash_node holder; /* links a granted role into ms_auth.by_role */
+    /* the permissions of a user or a role, as cached by ms_auth_decide(); may be NULL */
     struct ms_auth_grants *grants;
     size_t encoded_bytes;
     uint8_t encoded[];
+};
+
+/* The latest changes. `end` counts the bytes of all changes since the state was created or loaded.
+ */
+struct ms_auth_journal {
+    uint8_t *data;
+    size_t len_bytes;
+    size_t capacity;
+    uint64_t end;
 };
 
 /* All fields are read-only outside common/auth/. */
 struct ms_auth {
     raft_index index;  /* log index of the last change, or 0 if there has been none */
     uint64_t revision; /* etcd's auth revision, which counts the changes starting from 1 */
+    /* What was permitted at any revision from this one on is still permitted. */
+    uint64_t revoked_revision;
     uint32_t next_id;
     bool is_enabled;
     struct ms_auth_row **rows; /* sorted by action, name, argument and range end */
@@ -75,7 +87,8 @@ struct ms_auth {
     size_t capacity;
     size_t size_bytes; /* counts toward MS_AUTH_STATE_BYTES_MAX */
     struct ms_hash_table by_id;
-    size_t grants_bytes; /* total size of the users' `grants` caches */
+    struct ms_hash_table by_role; /* the MS_AUTH_GRANT_ROLE rows */
+    struct ms_auth_journal journal;
 };
 
 /* Consecutive rows of the table. They are valid until the state changes. */
@@ -170,6 +183,23 @@ int ms_auth_encode(const struct ms_auth *auth, uint8_t **out, size_t *len_bytes)
 
 /* Loads the output of ms_auth_encode() into an empty state. Returns MS_ECORRUPT or MS_ENOMEM. */
 int ms_auth_decode(struct ms_auth *auth, const uint8_t *data, size_t len_bytes);
+
+/*
+ * Returns the changes since auth->journal.end was `end`, which are valid until the next change.
+ * Returns no bytes if there are none, or if the journal no longer has all of them.
+ */
+struct ms_bytes ms_auth_changes_since(const struct ms_auth *auth, uint64_t end);
+
+/* Returns true for the output of ms_auth_changes_since(), and false for that of ms_auth_encode().
+ */
+bool ms_auth_are_changes(const uint8_t *data, size_t len_bytes);
+
+/*
+ * Applies the output of ms_auth_changes_since() to a copy, except for the changes that the copy
+ * already has. Returns MS_ECORRUPT if they do not continue the copy, or MS_ENOMEM as
+ * ms_auth_apply() does.
+ */
+int ms_auth_replay(struct ms_auth *auth, const uint8_t *data, size_t len_bytes);
 
 /* Encodes the header record. */
 void ms_auth_encode_header(const struct ms_auth *auth, uint8_t dst[MS_AUTH_HEADER_BYTES]);

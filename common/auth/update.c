@@ -2,6 +2,9 @@
  * Applies a change to the auth state in three steps: validates the change, removes the rows that
  * the change makes obsolete, and adds at most one new row.
  */
+#include <stdlib.h>
+#include <string.h>
+
 #include "common/auth/private.h"
 
 /*
@@ -142,60 +145,84 @@ static const struct ms_auth_row *find_replaced(const struct ms_auth *auth,
     return oldest;
 }
 
-/*
- * Returns true if the change also removes `row`, because the row depends on what is being removed.
- * For example, deleting a role also removes the role's permissions.
- */
-static bool is_dependent(const struct ms_auth_change *change, const struct ms_auth_change *row)
+/* Appends a row's position to `positions`, unless that is NULL. Returns the new count. */
+static size_t add_position(const struct ms_auth *auth, const struct ms_auth_row *row,
+                           size_t *positions, size_t count)
 {
+    if (positions != NULL) {
+        positions[count] = ms_auth_position(auth, row);
+    }
+    return count + 1;
+}
+
+/*
+ * Counts the rows that the change removes: the one that it names, and those that depend on that
+ * one, such as a role's permissions. Also writes their positions, unless `positions` is NULL.
+ */
+static size_t find_obsolete(const struct ms_auth *auth, const struct ms_auth_change *change,
+                            size_t *positions)
+{
+    const struct ms_auth_row *row = find_replaced(auth, change);
+    struct ms_auth_rows dependent = {0};
+    size_t count = row != NULL ? add_position(auth, row, positions, 0) : 0;
+
     if (change->action == MS_AUTH_DELETE_USER) {
-        return row->action == MS_AUTH_GRANT_ROLE && ms_bytes_equal(row->name, change->name);
+        dependent = ms_auth_named(auth, MS_AUTH_GRANT_ROLE, change->name);
+    } else if (change->action == MS_AUTH_DELETE_ROLE) {
+        dependent = ms_auth_named(auth, MS_AUTH_GRANT_PERMISSION, change->name);
+        for (row = NULL; (row = ms_auth_next_holder(auth, change->name, row)) != NULL;) {
+            count = add_position(auth, row, positions, count);
+        }
+    } else if (change->action == MS_AUTH_DISABLE) {
+        /* As in etcd, disabling authentication invalidates all tokens. */
+        dependent = ms_auth_all(auth, MS_AUTH_ADD_TOKEN_KEY);
     }
-    if (change->action == MS_AUTH_DELETE_ROLE) {
-        return (row->action == MS_AUTH_GRANT_ROLE && ms_bytes_equal(row->argument, change->name)) ||
-               (row->action == MS_AUTH_GRANT_PERMISSION && ms_bytes_equal(row->name, change->name));
+    for (size_t i = 0; i < dependent.count; i++) {
+        count = add_position(auth, dependent.items[i], positions, count);
     }
-    /* As in etcd, disabling authentication invalidates all tokens. */
-    return change->action == MS_AUTH_DISABLE && row->action == MS_AUTH_ADD_TOKEN_KEY;
+    return count;
 }
 
 size_t ms_auth_count_affected(const struct ms_auth *auth, const struct ms_auth_change *change)
 {
-    /*
-     * count the header, the replaced row and the new row; the loop adds the rows that depend on the
-     * changed row
-     */
-    size_t count = 3;
+    return 2 + find_obsolete(auth, change, NULL); /* with the header and the new row */
+}
 
-    for (size_t i = 0; i < auth->count; i++) {
-        count += is_dependent(change, &auth->rows[i]->value);
-    }
-    return count;
+static int compare_positions(const void *a, const void *b)
+{
+    const size_t left = *(const size_t *)a;
+    const size_t right = *(const size_t *)b;
+
+    return (left > right) - (left < right);
 }
 
 static int remove_rows(struct ms_auth *auth, const struct ms_auth_change *change,
                        const struct ms_auth_records *records)
 {
-    const struct ms_auth_row *replaced = find_replaced(auth, change);
-    const uint64_t replaced_id = replaced != NULL ? replaced->node.id : MS_AUTH_HEADER_ID;
-    size_t kept = 0;
+    const size_t count = find_obsolete(auth, change, NULL);
+    size_t *positions = calloc(count + 1, sizeof(*positions));
     int rc = MS_OK;
 
-    for (size_t i = 0; i < auth->count; i++) {
-        struct ms_auth_row *row = auth->rows[i];
-
-        if (row->node.id != replaced_id && !is_dependent(change, &row->value)) {
-            auth->rows[kept++] = row;
-            continue;
-        }
-        rc = records->remove(records->ctx, (uint32_t)row->node.id);
-        ms_auth_free_row(auth, row);
-        /* After a failure, the table must still hold the other rows for ms_auth_fini(). */
-        while (rc != MS_OK && i + 1 < auth->count) {
-            auth->rows[kept++] = auth->rows[++i];
-        }
+    if (positions == NULL) {
+        return MS_ENOMEM;
     }
-    auth->count = kept;
+    (void)find_obsolete(auth, change, positions);
+    qsort(positions, count, sizeof(*positions), compare_positions);
+    positions[count] = auth->count;
+    for (size_t i = 0; i < count; i++) {
+        MS_TRY_GOTO(out,
+                    records->remove(records->ctx, (uint32_t)auth->rows[positions[i]]->node.id));
+    }
+    for (size_t i = 0; i < count; i++) {
+        struct ms_auth_row **gap = auth->rows + positions[i];
+
+        ms_auth_free_row(auth, *gap);
+        memmove(gap - i, gap + 1,
+                (positions[i + 1] - positions[i] - 1) * sizeof(struct ms_auth_row *));
+    }
+    auth->count -= count;
+out:
+    free(positions);
     return rc;
 }
 
@@ -215,7 +242,7 @@ int ms_auth_apply(struct ms_auth *auth, const struct ms_auth_change *change, raf
         *code = MS_RESULT_AUTH_FULL;
         return MS_OK;
     }
-    ms_auth_drop_grants(auth);
+    ms_auth_forget_grants(auth, &value);
     MS_TRY(remove_rows(auth, change, records));
     if (adds_row(change)) {
         const struct ms_auth_row *row = ms_auth_insert(auth, &value);
@@ -229,8 +256,37 @@ int ms_auth_apply(struct ms_auth *auth, const struct ms_auth_change *change, raf
     auth->index = index;
     /* In etcd, neither enabling authentication nor logging in increases the auth revision. */
     auth->revision += change->action != MS_AUTH_ENABLE && change->action != MS_AUTH_ADD_TOKEN_KEY;
+    /* Only the removal or the replacement of a row can take a permission away. */
+    auth->revoked_revision = exists ? auth->revision : auth->revoked_revision;
     ms_auth_encode_header(auth, header);
+    MS_TRY(ms_auth_journal_add(auth, change, header));
     return records->put(records->ctx, MS_AUTH_HEADER_ID, header, sizeof(header));
+}
+
+int ms_auth_replay(struct ms_auth *auth, const uint8_t *data, size_t len_bytes)
+{
+    const raft_index known = auth->index; /* One log entry can make several changes. */
+    struct ms_bytes changes = ms_bytes_of(data, len_bytes);
+
+    while (changes.len_bytes > 0) {
+        uint8_t header[MS_AUTH_HEADER_BYTES];
+        struct ms_auth_change change;
+        enum ms_result_code code;
+        const uint8_t *expected;
+        raft_index index;
+
+        MS_TRY(ms_auth_journal_next(&changes, &change, &expected));
+        index = ms_auth_header_index(expected, sizeof(header));
+        if (index <= known) {
+            continue;
+        }
+        MS_TRY(ms_auth_apply(auth, &change, index, &ms_auth_no_records, &code));
+        ms_auth_encode_header(auth, header);
+        if (memcmp(header, expected, sizeof(header)) != 0) {
+            return MS_ECORRUPT;
+        }
+    }
+    return MS_OK;
 }
 
 static int skip_put(void *ctx, uint32_t id, const uint8_t *value, size_t value_bytes)

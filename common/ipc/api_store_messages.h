@@ -28,9 +28,9 @@ struct ms_store_opened {
 };
 
 /*
- * AUTH_STATE: delivers all users and roles, as encoded by ms_auth_encode(). After every change to
- * them, AUTH_STATE is the next message that storaged sends. On a new link, storaged sends
- * AUTH_STATE before STORE_OPENED, unless the cluster has never had users or roles.
+ * AUTH_STATE: delivers all users and roles (ms_auth_encode()), or the changes since the last such
+ * message (ms_auth_changes_since()). It is the next message after every change. On a new link, the
+ * whole state precedes STORE_OPENED, unless the cluster has never had users or roles.
  */
 struct ms_auth_state {
     raft_index index; /* log index of the last change to the users and roles */

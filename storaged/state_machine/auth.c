@@ -142,7 +142,7 @@ static int check_lease(void *ctx, uint64_t id)
     struct apply *apply = check->step->apply;
     const struct lease *lease = lease_table_find(apply->lease_table, id);
     const struct lease_writer writer = {.user = check->step->command->user,
-                                        .auth_revision = (uint32_t)apply->auth.revision};
+                                        .auth_revision = (uint32_t)apply->auth.revoked_revision};
 
     if (lease == NULL || (lease->writer.user == writer.user &&
                           lease->writer.auth_revision == writer.auth_revision)) {

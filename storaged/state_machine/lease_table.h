@@ -32,8 +32,8 @@
 #define LEASES_MAX 1000000
 
 /*
- * A cached permission check: `user` was allowed to write all keys of a lease when the users and
- * roles were at revision auth_revision.
+ * A cached permission check: `user` was allowed to write all keys of a lease while the
+ * revoked_revision of the users and roles was auth_revision.
  */
 struct lease_writer {
     /* ID of the user that passed the permission check, or 0 if no check is cached */

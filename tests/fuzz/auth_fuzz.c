@@ -77,7 +77,9 @@ static void check_state(struct ms_auth *auth)
 static void fuzz_changes(const uint8_t *data, size_t size)
 {
     static const struct ms_auth_records records = {.put = ignore_put, .remove = ignore_remove};
+    struct ms_bytes changes;
     struct ms_auth auth;
+    struct ms_auth copy;
 
     ms_auth_init(&auth);
     for (size_t at = 0; at < size && data[at] < size - at; at += 1 + data[at]) {
@@ -89,6 +91,16 @@ static void fuzz_changes(const uint8_t *data, size_t size)
         }
     }
     check_state(&auth);
+    changes = ms_auth_changes_since(&auth, 0);
+    ms_auth_init(&copy);
+    if (changes.len_bytes > 0) {
+        require(ms_auth_replay(&copy, changes.data, changes.len_bytes) == MS_OK &&
+                copy.count == auth.count);
+    }
+    if (ms_auth_replay(&copy, data, size) == MS_OK) {
+        check_state(&copy);
+    }
+    ms_auth_fini(&copy);
     ms_auth_fini(&auth);
 }
 

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "tests/support/seed.h"
 #include "tests/unit/common/auth/fixture.h"
 
 TestSuite(state, .init = fixture_init, .fini = fixture_fini);
@@ -129,4 +130,121 @@ Test(state, a_decoded_copy_equals_the_original)
     ms_auth_fini(&copy);
     free(encoded[0]);
     free(encoded[1]);
+}
+
+/* ---- random changes, with a copy that follows them ---- */
+
+static const char *const names[] = {"a", "b", "c", "d", "e", "f", "g", "h"};
+
+/* Replaces *copy with a state that has no cached permissions. */
+static void copy_whole(struct ms_auth *copy)
+{
+    uint8_t *encoded;
+    size_t len_bytes;
+
+    ms_auth_fini(copy);
+    ms_auth_init(copy);
+    cr_assert_eq(ms_auth_encode(&auth, &encoded, &len_bytes), MS_OK);
+    cr_assert_eq(ms_auth_decode(copy, encoded, len_bytes), MS_OK);
+    free(encoded);
+}
+
+static void change_randomly(uint64_t *seed)
+{
+    static const enum ms_auth_action rare[] = {MS_AUTH_DELETE_USER, MS_AUTH_CHANGE_PASSWORD,
+                                               MS_AUTH_DELETE_ROLE, MS_AUTH_REVOKE_ROLE};
+    static const enum ms_auth_action usual[] = {
+        MS_AUTH_ADD_USER,         MS_AUTH_ADD_ROLE,         MS_AUTH_GRANT_ROLE,
+        MS_AUTH_GRANT_PERMISSION, MS_AUTH_GRANT_PERMISSION, MS_AUTH_REVOKE_PERMISSION};
+    const enum ms_auth_action action = test_random_below(seed, 16) == 0
+                                           ? rare[test_random_below(seed, 4)]
+                                           : usual[test_random_below(seed, 6)];
+    const bool names_role = action == MS_AUTH_GRANT_ROLE || action == MS_AUTH_REVOKE_ROLE;
+    const bool names_key = action >= MS_AUTH_GRANT_PERMISSION;
+
+    (void)apply_change(&(struct ms_auth_change){
+        .action = action,
+        .access = action == MS_AUTH_GRANT_PERMISSION ? 1 + (unsigned)test_random_below(seed, 3) : 0,
+        .name = text(names[test_random_below(seed, 3)]),
+        .argument = text(names_role || names_key ? names[test_random_below(seed, names_key ? 8 : 3)]
+                                                 : "")});
+}
+
+/* Returns one bit for each of three users and eight keys that the user may read. */
+static uint32_t readable(struct ms_auth *state)
+{
+    uint32_t bits = 0;
+
+    for (unsigned bit = 0; bit < 24; bit++) {
+        const struct ms_auth_row *user =
+            ms_auth_find(state, MS_AUTH_ADD_USER, text(names[bit / 8]));
+        const struct ms_op op = {.kind = MS_OP_RANGE, .range = {text(names[bit % 8]).data, 1}};
+        struct ms_auth_decision decision;
+
+        if (user != NULL &&
+            ms_auth_decide(state, (uint32_t)user->node.id,
+                           &(struct ms_auth_request){.need = MS_NEED_OP, .op = &op},
+                           &decision) == MS_OK &&
+            decision.code == MS_RESULT_OK) {
+            bits |= 1u << bit;
+        }
+    }
+    return bits;
+}
+
+Test(state, cached_permissions_and_a_following_copy_equal_a_fresh_state)
+{
+    uint64_t seed = test_seed("state");
+    struct ms_auth follower = {0};
+    struct ms_auth fresh = {0};
+    uint32_t ever = 0;
+
+    copy_whole(&follower);
+    for (int round = 0; round < 5000; round++) {
+        const uint64_t end = auth.journal.end;
+        const uint64_t revoked = auth.revoked_revision;
+        const uint32_t before = readable(&auth);
+        struct ms_bytes changes;
+
+        for (uint64_t count = 1 + test_random_below(&seed, 3); count > 0; count--) {
+            change_randomly(&seed);
+            if (test_random_below(&seed, 100) == 0) {
+                copy_whole(&follower); /* It then gets changes that it already has. */
+            }
+        }
+        changes = ms_auth_changes_since(&auth, end);
+        cr_assert(changes.len_bytes == 0 ||
+                  (ms_auth_are_changes(changes.data, changes.len_bytes) &&
+                   ms_auth_replay(&follower, changes.data, changes.len_bytes) == MS_OK));
+        copy_whole(&fresh);
+        cr_assert(follower.index == auth.index && follower.size_bytes == auth.size_bytes);
+        cr_assert(readable(&auth) == readable(&fresh) && readable(&follower) == readable(&fresh));
+        cr_assert(auth.revoked_revision != revoked || (before & ~readable(&auth)) == 0);
+        ever |= before;
+    }
+    cr_assert_eq(ever, (1u << 24) - 1);
+    ms_auth_fini(&follower);
+    ms_auth_fini(&fresh);
+}
+
+Test(state, the_journal_is_bounded_and_a_gap_is_noticed)
+{
+    const uint64_t revoked = auth.revoked_revision;
+    struct ms_auth copy = {0};
+    struct ms_bytes last = {0};
+    char name[16];
+
+    copy_whole(&copy);
+    for (int i = 0; i < 20000; i++) {
+        const uint64_t end = auth.journal.end;
+
+        (void)snprintf(name, sizeof(name), "role-%05d", i);
+        cr_assert_eq(change(MS_AUTH_ADD_ROLE, name, ""), MS_RESULT_OK);
+        last = ms_auth_changes_since(&auth, end);
+        cr_assert(last.len_bytes > 0 && last.len_bytes < 100);
+    }
+    cr_assert_eq(auth.revoked_revision, revoked);
+    cr_assert_eq(ms_auth_changes_since(&auth, 0).len_bytes, 0);
+    cr_assert_eq(ms_auth_replay(&copy, last.data, last.len_bytes), MS_ECORRUPT);
+    ms_auth_fini(&copy);
 }
