@@ -23,6 +23,9 @@
  */
 #define MERGE_MS 1000
 
+/* After a replay from far behind has begun, the next one waits this long for more watches. */
+#define GATHER_MS 10
+
 void unsynced_init(struct watch_hub *hub)
 {
     ms_queue_init(&hub->unsynced_near);
@@ -119,14 +122,16 @@ static void join(struct reader *reader, struct unsynced *unsynced)
     reader->watch_count++;
 }
 
-bool groups_can_form(const struct reader *reader)
+struct ms_instant groups_form_at(const struct reader *reader)
 {
     const struct watch_hub *hub = reader->hub;
+    const bool has_near = !ms_queue_is_empty(&hub->unsynced_near);
+    const bool has_far = reader != hub->readers && !ms_queue_is_empty(&hub->unsynced_far);
 
-    return reader->watch_count == 0 &&
-           (!ms_queue_is_empty(&hub->unsynced_near) ||
-            (reader != hub->readers && !ms_queue_is_empty(&hub->unsynced_far))) &&
-           hub_has_capacity(hub);
+    if (reader->watch_count > 0 || !(has_near || has_far) || !hub_has_capacity(hub)) {
+        return (struct ms_instant){.ns = UINT64_MAX};
+    }
+    return has_near ? (struct ms_instant){0} : hub->gather_until;
 }
 
 void groups_form(struct reader *reader, struct ms_instant now)
@@ -157,6 +162,9 @@ void groups_form(struct reader *reader, struct ms_instant now)
         } else {
             ms_queue_append(&watch->stream->parked, &unsynced->node);
         }
+    }
+    if (waiting == &hub->unsynced_far && !is_alone && reader->watch_count > 0) {
+        hub->gather_until = ms_clock_add_ms(now, GATHER_MS);
     }
     reader->is_batch = batch_flag != 0;
     reader->has_filter = false;

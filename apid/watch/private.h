@@ -238,6 +238,7 @@ struct watch_hub {
     /* The watches that are waiting for a history reader: nearly current ones, and the others. */
     struct ms_queue unsynced_near;
     struct ms_queue unsynced_far;
+    struct ms_instant gather_until; /* No reader takes from unsynced_far before this time. */
     uint64_t replayed_bytes;
     struct ms_instant retry_at; /* Earliest time to read again after a failed read. */
     /*
@@ -379,12 +380,12 @@ void unsynced_add(struct watch *watch, uint64_t from);
 /* Removes a watch from the unsynced set, because it has caught up or is being destroyed. */
 void unsynced_remove(struct watch *watch);
 
-/* Returns true if the reader is idle, and watches are waiting that it may take. */
-bool groups_can_form(const struct reader *reader);
+/* Returns when the reader may take waiting watches, or UINT64_MAX nanoseconds if it cannot. */
+struct ms_instant groups_form_at(const struct reader *reader);
 
 /*
  * Gives the reader the next waiting watch and those that can share its pages, but pauses any whose
- * stream is full. groups_can_form() must be true.
+ * stream is full. groups_form_at() must have come.
  */
 void groups_form(struct reader *reader, struct ms_instant now);
 

@@ -385,7 +385,7 @@ static void pump_reader(struct reader *reader, struct ms_instant now)
     }
     serve_watches(reader);
     for (int i = 0; i < PAGES_PER_ITERATION && hub->retry_at.ns <= now.ns; i++) {
-        while (groups_can_form(reader)) {
+        while (groups_form_at(reader).ns <= now.ns) {
             groups_form(reader, now);
         }
         if (may_continue(reader)) {
@@ -409,10 +409,12 @@ struct ms_instant unsynced_next_due(const struct watch_hub *hub)
     for (int i = 0; i < READERS && hub->unsynced_count > 0; i++) {
         const struct reader *reader = &hub->readers[i];
 
-        if (can_serve(reader) || groups_can_form(reader) || may_continue(reader)) {
+        if (can_serve(reader) || may_continue(reader)) {
             due.ns = MIN(due.ns, hub->retry_at.ns);
         } else if (waits_for_clients(reader)) {
             due.ns = MIN(due.ns, reader->wait_until.ns);
+        } else {
+            due.ns = MIN(due.ns, MAX(groups_form_at(reader).ns, hub->retry_at.ns));
         }
     }
     return due;

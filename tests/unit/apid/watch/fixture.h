@@ -5,6 +5,7 @@
 #ifndef METASTORE_TESTS_UNIT_APID_WATCH_FIXTURE_H
 #define METASTORE_TESTS_UNIT_APID_WATCH_FIXTURE_H
 
+#include "apid/watch/private.h"
 #include "common/read/events_page.h"
 #include "tests/unit/apid/api_fixture.h"
 #include "tests/unit/common/read/fake_kv_reader.h"
@@ -78,6 +79,7 @@ static inline void serve(void)
  */
 static inline void run_iteration(void)
 {
+    fixture.apid.watches->gather_until.ns = 0; /* The tests count iterations, not time. */
     apid_run_once(&fixture.apid, 0);
     serve();
 }

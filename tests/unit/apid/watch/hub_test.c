@@ -519,6 +519,26 @@ Test(hub, watches_that_resume_one_after_another_share_most_pages)
     disconnect(&clients[1]);
 }
 
+Test(hub, only_watches_that_are_far_behind_wait_for_others)
+{
+    const struct ms_instant now = ms_clock_now();
+    struct watch_hub *hub;
+
+    begin_with_long_history();
+    hub = fixture.apid.watches;
+    for (int i = 0; i < 4; i++) {
+        watch(&watches[i], &clients[0], "a", "", i < 3 ? 2 : fake.revision, 0);
+        unsynced_pump(hub, now);
+    }
+    cr_assert_eq(hub->readers[0].watch_count, 1);
+    cr_assert_eq(hub->readers[1].watch_count, 1);
+    cr_assert_eq(hub->readers[2].watch_count, 0);
+    unsynced_pump(hub, unsynced_next_due(hub));
+    cr_assert_eq(hub->readers[2].watch_count, 2);
+    disconnect(&clients[0]);
+    disconnect(&clients[1]);
+}
+
 Test(hub, a_nearly_current_watch_does_not_wait_for_replays)
 {
     begin_with_long_history();
