@@ -63,6 +63,20 @@ bool http_is_foreign(struct http_exchange *exchange)
 }
 
 /*
+ * Returns true for a WebSocket handshake that nothing but its client certificate admits. A browser
+ * presents that for every page, and lets the page read a WebSocket whatever the CORS headers say.
+ */
+static bool is_websocket_by_certificate(struct http_exchange *exchange)
+{
+    const struct http_options *options = &exchange->connection->server->options;
+    const SSL *session = exchange->connection->tls_session;
+
+    return session != NULL && http_header(exchange, "sec-websocket-key").data != NULL &&
+           (SSL_get_verify_mode(session) & SSL_VERIFY_FAIL_IF_NO_PEER_CERT) != 0 &&
+           (options->requires_credentials == NULL || !options->requires_credentials(options->ctx));
+}
+
+/*
  * Returns true if the request comes from an origin that is not allowed. The caller must reject such
  * a request, not just omit the CORS headers. Browsers send some writes without a preflight request,
  * and omitting the headers would not stop those writes.
@@ -70,7 +84,7 @@ bool http_is_foreign(struct http_exchange *exchange)
 static bool is_disallowed(struct http_exchange *exchange)
 {
     if (strcmp(exchange->connection->server->options.origins, "*") == 0) {
-        return false;
+        return is_websocket_by_certificate(exchange) && http_is_foreign(exchange);
     }
     return http_header(exchange, "origin").data != NULL ? http_is_foreign(exchange)
                                                         : is_embedded_by_other_site(exchange);

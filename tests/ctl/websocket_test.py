@@ -213,3 +213,10 @@ class Access(WebSocketCase):
         self.assertTrue(self.may_watch())
         self.assertTrue(self.may_watch(Origin="https://localhost"))
         self.assertFalse(self.may_watch(Origin="https://other.example"))
+
+        # Without authentication, the certificate alone would give the page everything.
+        ws = self.dial("/v3/auth/disable", early=frame(TEXT, b"{}"))
+        self.assertIn("header", ws.receive())
+        self.dial(status=403, Origin="https://other.example")
+        self.assertTrue(self.may_watch())
+        self.assertTrue(self.may_watch(Origin="https://localhost"))
