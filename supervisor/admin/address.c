@@ -15,6 +15,7 @@
 
 #include "common/os/disk.h"
 #include "common/os/file.h"
+#include "common/os/pidfd.h"
 
 #define NOTE "This volume cannot hold a socket, so the admin socket has an abstract address.\n"
 
@@ -95,6 +96,50 @@ int admin_address_bind(int fd, const char *path)
     return 0;
 }
 
+/* Returns the number of PID namespaces in which /proc sees the process, or -1 if it is unknown. */
+static int count_pid_namespaces(pid_t pid)
+{
+    /* Unlike /proc/PID/status, this is readable even if /proc hides other users' processes. */
+    const int pid_fd = ms_pidfd_open(pid);
+    char text[1024] = "";
+    char path[64];
+    const char *ids;
+    int count = 0;
+    int fd;
+
+    (void)snprintf(path, sizeof(path), "/proc/self/fdinfo/%d", pid_fd);
+    fd = ms_file_open(AT_FDCWD, path, O_RDONLY);
+    if (fd < 0 || ms_file_read(fd, text, sizeof(text) - 1) <= 0 ||
+        strstr(text, "Pid:\t-1") != NULL) {
+        count = -1;
+    }
+    /* Before Linux 5.5, the line is missing for every process. */
+    ids = strstr(text, "NSpid:");
+    for (size_t i = 0; count >= 0 && ids != NULL && i < strcspn(ids, "\n"); i++) {
+        count += ids[i] == '\t';
+    }
+    ms_file_close(fd);
+    ms_file_close(pid_fd);
+    return count;
+}
+
+/* The kernel reports a peer as pid 0 unless it is in our PID namespace or in a descendant of it. */
+static bool shares_pid_namespace(pid_t peer)
+{
+    const int count = count_pid_namespaces(peer);
+
+    return count >= 0 && count == count_pid_namespaces(getpid());
+}
+
+bool admin_address_admits(int fd, pid_t peer)
+{
+    struct sockaddr_un address = {0};
+    socklen_t address_bytes = sizeof(address);
+
+    return getsockname(fd, (struct sockaddr *)&address, &address_bytes) == 0 &&
+           (address.sun_path[0] != '\0' || shares_pid_namespace(peer));
+}
+
 int admin_address_connect(int fd, const char *path)
 {
     struct ucred peer;
@@ -116,7 +161,8 @@ int admin_address_connect(int fd, const char *path)
     }
     /* Every user can bind an abstract address, and some commands send a password. */
     if (getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &peer_bytes) != 0 ||
-        (peer.uid != 0 && peer.uid != geteuid() && peer.uid != dir.st_uid)) {
+        (peer.uid != 0 && peer.uid != geteuid() && peer.uid != dir.st_uid) ||
+        !shares_pid_namespace(peer.pid)) {
         errno = EACCES;
         return -1;
     }
@@ -127,8 +173,9 @@ bool admin_address_is_note(const char *path)
 {
     const int fd = ms_file_open(AT_FDCWD, path, O_RDONLY | O_NOFOLLOW);
     char text[sizeof(NOTE)];
-    const bool is_note = fd >= 0 && ms_file_read(fd, text, sizeof(text)) == (ssize_t)strlen(NOTE) &&
-                         memcmp(text, NOTE, strlen(NOTE)) == 0;
+    const ssize_t len_bytes = fd >= 0 ? ms_file_read(fd, text, sizeof(text)) : -1;
+    /* A crash or a full volume can cut the note short. */
+    const bool is_note = len_bytes >= 0 && memcmp(text, NOTE, (size_t)len_bytes) == 0;
 
     ms_file_close(fd);
     return is_note;

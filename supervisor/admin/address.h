@@ -10,11 +10,19 @@
 #ifndef METASTORE_SUPERVISOR_ADMIN_ADDRESS_H
 #define METASTORE_SUPERVISOR_ADMIN_ADDRESS_H
 
+#include <sys/types.h>
+
 /* Binds the socket fd to `path`. Returns 0, or -1 with errno set. */
 int admin_address_bind(int fd, const char *path);
 
 /* Connects the socket fd to `path`. Returns 0, or -1 with errno set. */
 int admin_address_connect(int fd, const char *path);
+
+/*
+ * Returns false if the accepted connection fd has reached an abstract address from another PID
+ * namespace. Containers that share only the network can connect to it without having the volume.
+ */
+bool admin_address_admits(int fd, pid_t peer);
 
 /* Returns true if the regular file at `path` is the note that stands for a socket. */
 bool admin_address_is_note(const char *path);

@@ -7,6 +7,10 @@
 
 #define ERROR_PREFIX "error: "
 
+/* Every local user can connect to an abstract address, and must not be able to fill the log. */
+#define DENIAL_BURST       100
+#define DENIAL_INTERVAL_MS 1000
+
 static void write_record(const struct client *client, struct ms_audit_record *record)
 {
     const struct admin *admin = client->admin;
@@ -62,6 +66,10 @@ void admin_audit_denial(const struct client *client)
 {
     struct ms_audit_record record = {0};
 
+    if (!ms_clock_take_token(&client->admin->denials_full_at, ms_clock_now(), DENIAL_INTERVAL_MS,
+                             DENIAL_BURST)) {
+        return;
+    }
     ms_audit_set_text(&record, MS_AUDIT_OPERATION, "Connect");
     ms_audit_set_outcome(&record, MS_AUDIT_DENIED, "permission denied");
     write_record(client, &record);
