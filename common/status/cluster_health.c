@@ -7,6 +7,7 @@
 #include "common/base/ascii.h"
 #include "common/base/clock.h"
 #include "common/kv/alarm.h"
+#include "common/node/quorum.h"
 #include "common/status/member_names.h"
 
 /*
@@ -288,7 +289,8 @@ static bool is_listed(const struct ms_raft_status *raft)
 static void assess_current(const struct ms_node_status *node, struct ms_cluster_health *out)
 {
     const struct ms_raft_status *raft = &node->raft;
-    struct tally tally = {.has_leader = has_leader(raft), .quorum = out->voters / 2 + 1};
+    struct tally tally = {.has_leader = has_leader(raft),
+                          .quorum = (uint32_t)ms_quorum(out->voters)};
 
     count_members(raft, &tally, out);
     tally.can_promise =

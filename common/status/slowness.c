@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/clock.h"
+#include "common/node/quorum.h"
 #include "common/status/member_names.h"
 
 /* A write can wait for two syncs on each of two members, so it can meet one delay this often. */
@@ -122,7 +123,7 @@ static bool consider_quorum(const struct ms_raft_status *raft, struct ms_slownes
                     member->health.report.problems == 0;
         }
     }
-    if (fast <= voters / 2) {
+    if (fast < ms_quorum(voters)) {
         *slow = worst;
     }
     return slow->cause != MS_SLOW_NONE;

@@ -1,5 +1,7 @@
 #include "raftd/leader/policy.h"
 
+#include "common/node/quorum.h"
+
 #include <assert.h>
 #include <string.h>
 #include <sys/param.h>
@@ -250,7 +252,7 @@ static bool reaches_quorum(const struct leader_policy *policy,
                            const struct leader_policy_record *record, bool with_leader)
 {
     /* voter_reach includes the leader, but not the voter itself. */
-    return record->voter.voter_reach + (with_leader ? 1 : 0) > policy->count / 2;
+    return record->voter.voter_reach + (with_leader ? 1 : 0) >= ms_quorum(policy->count);
 }
 
 struct leader_policy_voter leader_policy_voter_of(const struct leader_policy *policy, node_id id)

@@ -5,6 +5,7 @@
 
 #include "common/base/clock.h"
 #include "common/config/initial_cluster.h"
+#include "common/node/quorum.h"
 #include "common/node/version.h"
 
 /*
@@ -237,7 +238,7 @@ static bool is_forming(const struct raftd_publisher *publisher)
     for (uint32_t i = 0; i < conf->member_count; i++) {
         voters += (conf->members[i].flags & MS_CONF_VOTER) != 0;
     }
-    return 2 * voters <= ms_initial_cluster_size(&env->config);
+    return voters < ms_quorum(ms_initial_cluster_size(&env->config));
 }
 
 void raftd_publisher_publish(struct raftd_publisher *publisher)

@@ -9,6 +9,7 @@
 
 #include "common/base/log.h"
 #include "common/kv/command_rules.h"
+#include "common/node/quorum.h"
 
 /*
  * Maximum total size of the put commands that a follower still accepts after its disk space has
@@ -78,7 +79,7 @@ static bool quorum_blocked_at(const struct disk_pressure *disk, const struct raf
             available++;
         }
     }
-    return affected > 0 && available <= voters / 2;
+    return affected > 0 && available < ms_quorum(voters);
 }
 
 /*
@@ -142,7 +143,7 @@ static bool others_form_quorum(const struct disk_pressure *disk,
             available++;
         }
     }
-    return available > conf.voters.count / 2;
+    return available >= ms_quorum(conf.voters.count);
 }
 
 bool disk_pressure_drops_append(struct disk_pressure *disk, const struct raft *raft,

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "common/node/quorum.h"
 #include "common/os/file.h"
 #include "storaged/disk/io.h"
 #include "storaged/disk/node_dirs.h"
@@ -69,7 +70,7 @@ static int find_quorum(const struct extract_source *source, const struct engine_
         is_voter |= (at->flags & MS_CONF_VOTER) != 0 && at->id == source->member;
         is_joint |= (at->flags & MS_CONF_VOTER_OUTGOING) != 0;
     }
-    *source->quorum = is_voter && !is_joint ? voter_count / 2 + 1 : 0;
+    *source->quorum = is_voter && !is_joint ? ms_quorum(voter_count) : 0;
     return MS_OK;
 }
 

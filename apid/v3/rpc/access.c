@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "apid/v3/rpc/request_keys.h"
+#include "common/node/quorum.h"
 
 #define GO_AGENT "grpc-go/"
 
@@ -169,7 +170,7 @@ static bool is_cluster_starting(const struct v3 *v3)
                         (problems & (MS_PROBLEM_NO_LEADER | MS_PROBLEM_CATCHING_UP)) != 0;
         }
     }
-    return starting > 0 && 2 * starting >= voters;
+    return starting > 0 && voters - starting < ms_quorum(voters);
 }
 
 bool access_divert(struct rpc *rpc)

@@ -6,6 +6,7 @@
 
 #include "apid/v3/services/services.h"
 #include "common/node/node_id.h"
+#include "common/node/quorum.h"
 
 /* ---- listing members ---- */
 
@@ -139,7 +140,7 @@ static bool lacks_started_voters(struct rpc *rpc)
             started += members[i].name.len_bytes > 0 ? 1 : 0;
         }
     }
-    return started <= voters / 2;
+    return started < ms_quorum(voters);
 }
 
 static enum v3_error error_of(struct rpc *rpc, uint32_t code)

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/clock.h"
+#include "common/node/quorum.h"
 #include "supervisor/ctl/cli/signals.h"
 #include "supervisor/ctl/copy/etcd_http.h"
 
@@ -259,6 +260,6 @@ int shutdown_survey(struct shutdown *shutdown, struct ms_err *err)
         observe(shutdown, probe_endpoint(source, source->endpoints[i]), source->endpoints[i]);
     }
     shutdown->has_quorum = shutdown->state == SHUTDOWN_RUNNING &&
-                           (2 * open_peers > voters || 2 * open_witnesses > voters);
+                           (open_peers >= ms_quorum(voters) || open_witnesses >= ms_quorum(voters));
     return check_interrupt(source, err);
 }
