@@ -80,8 +80,8 @@ static void on_members(void *ctx, const struct ms_conf_state *conf, raft_index i
         ms_member_names_add(self->id, ms_bytes_of_text(self->name), "");
         lookup->rc = ms_err_set(lookup->err, MS_EEXIST, 0,
                                 "cannot join: member %s with the peer URL %s has already "
-                                "been bootstrapped with another data directory; remove the member, "
-                                "add it again, and then start this node",
+                                "been bootstrapped with another data directory; run \"metastorectl "
+                                "member replace\", and then start this node",
                                 MS_MEMBER(self->id), lookup->own_urls);
     } else {
         lookup->rc = lookup_adopt(lookup->config, conf, index, self, lookup->err);

@@ -13,6 +13,8 @@
  * responses.
  */
 #define REMOVED_TICKS 3u
+/* Election timeouts for which a removed member that is started again offers its vote. */
+#define OFFER_TIMEOUTS 10u
 
 /*
  * Returns true if `member` describes this node. Compares the data directory id as well as the
@@ -31,9 +33,10 @@ int raftd_members_load(struct raftd_members *members)
                              storage->log.conf_bytes);
 }
 
-void raftd_members_resume_removal(struct raftd_members *members)
+void raftd_members_resume_removal(struct raftd_members *members, bool offers_vote)
 {
     members->was_member = true;
+    members->offers_vote = offers_vote;
 }
 
 void raftd_members_changed(struct raftd_members *members)
@@ -198,7 +201,9 @@ void raftd_members_check_removal(struct raftd_members *members)
      * leader, the remaining members might still need this node's vote. If this node has not applied
      * its own removal yet, it would still consider itself a member after a restart.
      */
-    if (members->env->basic.lead == 0 || !raftd_members_has_applied_removal(members)) {
+    if (members->offers_vote) {
+        grace_ms = OFFER_TIMEOUTS * members->env->config.election_timeout_ms;
+    } else if (members->env->basic.lead == 0 || !raftd_members_has_applied_removal(members)) {
         grace_ms = 2 * members->env->config.election_timeout_ms;
     }
     if (ms_clock_elapsed_ms(members->removed_at, members->env->now) >= grace_ms) {
@@ -225,7 +230,7 @@ void raftd_members_check_status(struct raftd_members *members)
         (void)raftd_fail(
             members->env, MS_EINVAL,
             "the data directory of member %s was lost or replaced, or is that of a removed member; "
-            "remove the member, add it again, and start it with an empty data directory and --join",
+            "run \"metastorectl member replace\" on another member",
             MS_MEMBER(members->env->config.id));
         break;
     }

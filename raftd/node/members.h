@@ -32,6 +32,7 @@ struct raftd_members {
     bool has_new_contacts;        /* True if the next tick must update the members to dial. */
     struct ms_instant removed_at; /* Time of this node's removal, or 0. */
     bool removal_reported;
+    bool offers_vote;
     /* True if the apids were asked to resend pending proposals after this node's removal. */
     bool resend_requested;
     char warned_url[MS_PEER_URL_BYTES]; /* Last URL that raftd_members_check_url() warned about. */
@@ -40,8 +41,11 @@ struct raftd_members {
 /* Decodes the membership from storaged's LOG_STATE. Returns the status of membership_decode(). */
 int raftd_members_load(struct raftd_members *members);
 
-/* Makes raftd_members_changed() report a removal that happened before this process started. */
-void raftd_members_resume_removal(struct raftd_members *members);
+/*
+ * Makes raftd_members_changed() report a removal that happened before this process started. If
+ * offers_vote is true, the node first runs for long enough to help elect a leader.
+ */
+void raftd_members_resume_removal(struct raftd_members *members, bool offers_vote);
 
 /*
  * Passes the current membership to all modules that depend on it. Called at startup and after every

@@ -62,8 +62,7 @@ static int fail_log_regressed(struct raftd_node *node, const struct raft_message
         "the leader, member %s, reports in %s that this node stored entry %ju, but the local "
         "log ends at index %ju or has a different entry there. The data directory of member "
         "%s was restored from an older copy, or its disk lost synced writes. The member "
-        "will not start again. Remove it, add it again, and start it with an empty data directory and "
-        "--join",
+        "will not start again. Run \"metastorectl member replace\" on another member",
         MS_MEMBER(message->from), raft_message_name(message->type), (uintmax_t)message->commit,
         (uintmax_t)entry_store_last_index(&node->storage.store), MS_MEMBER(node->env.config.id));
 }

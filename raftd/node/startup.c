@@ -261,8 +261,8 @@ static int check_consistency(struct raftd_startup *startup)
         return raftd_fail(
             startup->env, MS_ECORRUPT,
             "the state machine is at index %ju, but the log contains entries %ju to %ju; the "
-            "data directory may have been restored from an older copy; in a cluster, remove "
-            "the member, add it again, and start it with an empty data directory and --join",
+            "data directory may have been restored from an older copy; in a cluster, run "
+            "\"metastorectl member replace\" on another member",
             (uintmax_t)applied, (uintmax_t)state->first_index, (uintmax_t)state->last_index);
     }
     if (applied == state->last_index && startup->storage->apply.applied_term != state->last_term) {
@@ -335,15 +335,17 @@ static void rejoin(struct raftd_startup *startup)
  * Returns true if the node is allowed to run with this data directory. Normally the node must be a
  * member or still be joining, so a removed node cannot start. The log must have been loaded.
  *
- * A removed node may still run in two cases. The first is a restart of raftd alone, which lets the
- * node finish its graceful shutdown. The second is --auto-membership, where raftd must report the
- * removal to the supervisor again.
+ * A removed node may still run for a moment in three cases. A restart of raftd alone lets the node
+ * finish its graceful shutdown. With --auto-membership, raftd must report the removal to the
+ * supervisor again. With --join, it offers its vote to a sole voter, which may have lost the
+ * commit of the removal in a power failure.
  */
 static bool may_run(struct raftd_startup *startup)
 {
     const raft_index join_index = startup->env->config.join_index;
     const bool has_joined = join_index != 0 && startup->members->membership.index >= join_index;
     const bool is_joining = startup->env->config.join != 0 && !has_joined && !was_removed(startup);
+    struct raft_conf_state conf;
 
     if (is_joining || has_only_bootstrap_entries(startup)) {
         return true;
@@ -357,7 +359,12 @@ static bool may_run(struct raftd_startup *startup)
         return true;
     }
     if (!startup->env->options.first_start || startup->env->config.auto_membership) {
-        raftd_members_resume_removal(startup->members);
+        raftd_members_resume_removal(startup->members, false);
+        return true;
+    }
+    membership_to_core(&startup->members->membership, &conf);
+    if (startup->env->config.join != 0 && conf.voters.count == 1) {
+        raftd_members_resume_removal(startup->members, true);
         return true;
     }
     (void)raftd_fail(

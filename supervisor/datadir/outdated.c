@@ -45,7 +45,7 @@ static int check_file(const char *node_dir, const char *name, uint64_t data_id, 
     }
     return ms_err_set(err, MS_ECORRUPT, 0,
                       "%s records that this directory is an older copy, or has lost synced writes; "
-                      "remove the member, add it again, and start it with an empty data directory",
+                      "run \"metastorectl member replace\" on another member",
                       path);
 }
 

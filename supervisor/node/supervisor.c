@@ -21,6 +21,7 @@
 #include "common/os/shm.h"
 #include "common/status/member_names.h"
 #include "supervisor/datadir/outdated.h"
+#include "supervisor/datadir/removal.h"
 #include "supervisor/etcd/command.h"
 #include "supervisor/etcd/data_files.h"
 #include "supervisor/node/auto_membership.h"
@@ -334,6 +335,7 @@ static int schedule_backups(struct supervisor *s, struct ms_err *err)
 static int set_up(struct supervisor *s, struct ms_err *err)
 {
     struct start_context start;
+    struct removal removal;
 
     MS_TRY(check_build(&s->config, err));
     MS_TRY(member_id_load(&s->config, err));
@@ -353,6 +355,10 @@ static int set_up(struct supervisor *s, struct ms_err *err)
     MS_TRY(member_id_find(&start, s->peer_certificates.bundle_fd, err));
     MS_TRY(force_new_cluster_run(&start, err));
     MS_TRY(auto_membership_wait(s, err));
+    MS_TRY(removal_read(&s->datadir, &s->config, &removal, err));
+    if (removal.is_removed && s->config.join_index == 0) {
+        s->config.join_index = 1; /* Despite --join, a member that was removed has joined. */
+    }
     /* The two previous steps may have replaced the directory of the snapshots. */
     etcd_data_files_block(&s->config, s->options->etcd != NULL, s->datadir.dir_fd);
     MS_TRY(outdated_check(s->config.node_dir, s->datadir.data_id, err));

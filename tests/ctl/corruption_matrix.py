@@ -32,7 +32,7 @@ HARMLESS, REPAIRED, REJECTED, WRONG, FAILED = "harmless", "repaired", "rejected"
 SERVED, OUTAGE, RECOVERED, RESTARTED = "one dead: served", "one dead: outage", "transient: served", "transient: exited"
 OUTCOMES = HARMLESS, REPAIRED, REJECTED, SERVED, OUTAGE, RECOVERED, RESTARTED, WRONG, FAILED
 CORRUPTION = re.compile("corrupt|diverge", re.I)
-REMEDY = re.compile("restore|replace (this|the) member|remove the member", re.I)
+REMEDY = re.compile("restore|replace (this|the) member|remove the member|member replace", re.I)
 EVERYTHING = {"key": b64("\0"), "range_end": b64("\0")}
 
 

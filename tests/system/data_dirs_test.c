@@ -68,7 +68,7 @@ Test(data_dirs, rolled_back_data_dir_is_detected_and_the_fix_is_logged)
     spawn(old, peer_urls(1, 2, 3, 0), false);
     expect_exit(old, 1);
     cr_assert(node_log_has(&peers[old].node, "restored from an older copy"));
-    cr_assert(node_log_has(&peers[old].node, "Remove it, add it again"));
+    cr_assert(node_log_has(&peers[old].node, "metastorectl member replace"));
     spawn(old, peer_urls(1, 2, 3, 0), false);
     expect_exit(old, 1);
     cr_assert(node_log_has(&peers[old].node, "records that this directory is an older copy"));

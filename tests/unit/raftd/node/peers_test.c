@@ -183,7 +183,8 @@ Test(node_peers, missing_acknowledged_entries_are_fatal)
     cr_assert_eq(world_run(world), MS_ECORRUPT, "the error must prevent a restart");
     cr_assert_not_null(strstr(world->err.text, "restored from an older copy"), "%s",
                        world->err.text);
-    cr_assert_not_null(strstr(world->err.text, "Remove it, add it again"), "%s", world->err.text);
+    cr_assert_not_null(strstr(world->err.text, "metastorectl member replace"), "%s",
+                       world->err.text);
     cluster_destroy(cluster);
 }
 
