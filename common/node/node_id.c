@@ -10,6 +10,8 @@
 
 #define HEX_DIGITS_MAX 16
 #define SUCCESSOR_MASK ((UINT64_C(1) << 40) - 1)
+/* Every id with these bits has a hexadecimal letter, and every id above the maximum has them. */
+#define SUCCESSOR_MARK (UINT64_C(0x3f) << 40)
 
 static bool has_hex_letter(node_id id)
 {
@@ -25,7 +27,7 @@ node_id ms_node_id_generate(void)
 
     do {
         randombytes_buf(&id, sizeof(id));
-    } while (id > MS_NODE_ID_MAX || !has_hex_letter(id));
+    } while (!has_hex_letter(id) || ms_node_id_is_successor(id));
     return id;
 }
 
@@ -43,9 +45,14 @@ node_id ms_node_id_generate_successor(node_id predecessor)
     node_id id;
 
     do {
-        id = as_successor(ms_node_id_generate(), predecessor);
-    } while (id > MS_NODE_ID_MAX || !has_hex_letter(id));
+        id = as_successor(ms_node_id_generate() | SUCCESSOR_MARK, predecessor);
+    } while (id > MS_NODE_ID_MAX);
     return id;
+}
+
+bool ms_node_id_is_successor(node_id id)
+{
+    return (id & SUCCESSOR_MARK) == SUCCESSOR_MARK;
 }
 
 bool ms_node_id_succeeds(node_id id, node_id predecessor)

@@ -24,7 +24,13 @@ node_id ms_node_id_generate(void);
  */
 node_id ms_node_id_generate_successor(node_id predecessor);
 
-/* Returns true if ms_node_id_generate_successor() can return `id` for `predecessor`. */
+/*
+ * Returns true for every id from ms_node_id_generate_successor(), even if its predecessor is not
+ * known any more, and for none from ms_node_id_generate(). An id of other origin may give either.
+ */
+bool ms_node_id_is_successor(node_id id);
+
+/* Returns true if `id` records that its member replaces `predecessor`. */
 bool ms_node_id_succeeds(node_id id, node_id predecessor);
 
 /*

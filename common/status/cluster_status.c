@@ -293,8 +293,8 @@ static bool describe_placement(const struct ms_status_member *member, bool has_z
 static bool build_notes(const struct ms_raft_status *raft, struct v3_arena *arena,
                         struct v3_cluster_health *out)
 {
-    struct ms_bytes *notes = v3_arena_alloc(arena, raft->member_count * sizeof(*notes));
-    char note[MS_HEALTH_REASON_BYTES];
+    struct ms_bytes *notes = v3_arena_alloc(arena, 2 * sizeof(*notes) * raft->member_count);
+    char note[MS_WAIT_TEXT_BYTES];
 
     if (notes == NULL) {
         return false;
@@ -303,6 +303,12 @@ static bool build_notes(const struct ms_raft_status *raft, struct v3_arena *aren
     for (uint32_t i = 0; i < raft->member_count; i++) {
         const struct ms_status_member *member = &raft->members[i];
 
+        if (member->id == raft->leader && member->health.has_report != 0 &&
+            member->health.report.wait.reason > MS_WAIT_NO_QUORUM &&
+            ms_wait_describe(member->health.report.wait, note, sizeof(note)) &&
+            !copy_text(arena, note, sizeof(note), &notes[out->notes.count++])) {
+            return false;
+        }
         if (describe_placement(member, out->zones.count > 0, note) &&
             !copy_text(arena, note, sizeof(note), &notes[out->notes.count++])) {
             return false;

@@ -62,6 +62,12 @@ struct ms_round_trip {
     uint64_t time_us;
 };
 
+/* Why the leader makes no progress toward the declared membership (common/status/next_step.h). */
+struct ms_member_wait {
+    uint64_t reason; /* enum ms_wait, or a value from a later release */
+    node_id member;  /* the member that the reason is about, or 0 */
+};
+
 /* What a member says about itself. */
 struct ms_member_report {
     raft_index commit; /* the highest index that the member knows to be committed */
@@ -91,6 +97,7 @@ struct ms_member_report {
     /* members with the same nonzero value can install each other's RocksDB checkpoints */
     uint64_t checkpoint_format;
     struct ms_slow_facts slow;
+    struct ms_member_wait wait; /* all zero unless the member is the leader */
 };
 
 struct ms_member_health {

@@ -99,7 +99,7 @@ enum ms_metric_type {
     X(PEER_CONNECTIONS_REJECTED, RAFTD, COUNTER, "metastore_peer_connections_rejected_total", "",                                \
       "Total number of peer connections rejected during the handshake.")                                                         \
     X(MEMBER_REPLACEMENTS, RAFTD, COUNTER, "metastore_member_replacements_total", "",                                            \
-      "Total number of times that this leader proposed to remove a member whose node lost its data directory.")                  \
+      "Total number of times that this leader proposed to replace a member whose node lost its data directory.")                 \
     X(PEER_PROTOCOL_ERRORS, RAFTD, COUNTER, "metastore_peer_protocol_errors_total", "",                                          \
       "Total number of peer connections closed because of a protocol error.")                                                    \
     X(STORE_APPLIED, APID, SAMPLED, "etcd_server_proposals_applied_total", "",                                                   \

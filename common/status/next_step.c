@@ -10,6 +10,21 @@
 /* A new node learns of further voters from those that its options list. */
 #define CONTACTS_MAX 9
 
+bool ms_wait_describe(struct ms_member_wait wait, char *dst, size_t dst_bytes)
+{
+#define ROW(enumerator, number, text) [number] = (text),
+    static const char *const texts[] = {MS_WAIT_LIST(ROW)};
+#undef ROW
+    const char *text = wait.reason < sizeof(texts) / sizeof(texts[0]) ? texts[wait.reason] : NULL;
+
+    if (text != NULL && wait.member != 0) {
+        (void)snprintf(dst, dst_bytes, "member %s %s", MS_MEMBER(wait.member), text);
+    } else {
+        (void)snprintf(dst, dst_bytes, "%s", text != NULL ? text : "");
+    }
+    return text != NULL;
+}
+
 /* Returns true if a name is safe to paste into a shell, as any that would be a valid zone is. */
 static bool is_plain(const char *name)
 {
@@ -79,7 +94,8 @@ static void print_start(const struct ms_raft_status *raft, const struct ms_statu
     (void)fprintf(out, "\n  %setcd --name %s --initial-cluster-state existing --initial-cluster ",
                   start, name);
     print_list(raft, member, name, out);
-    (void)fputs("\nA node with --auto-membership needs only its usual options.", out);
+    (void)fputs(
+        "\nA node with --auto-membership needs only a list with itself and a running member.", out);
 }
 
 void ms_next_step_print(const struct ms_raft_status *raft, const struct ms_status_member *member,
@@ -93,6 +109,8 @@ void ms_next_step_print(const struct ms_raft_status *raft, const struct ms_statu
         print_start(raft, member, out);
     } else if (member->health.reachability == MS_UNREACHABLE) {
         (void)fputs("has started, but cannot be reached.", out);
+    } else if ((member->health.report.problems & MS_PROBLEMS_CANNOT_STORE) != 0) {
+        (void)fputs("cannot store writes. Check its disk and its log.", out);
     } else {
         (void)fputs("is catching up.", out);
     }

@@ -1,6 +1,6 @@
 /*
  * The client side of --resize-cluster, which runs in the lookup helper (lookup.h).
- * raftd/member/auto_leader.h describes what the leader does.
+ * raftd/member/plan.h describes what the leader does.
  */
 #ifndef METASTORE_RAFTD_JOIN_AUTO_RESIZE_H
 #define METASTORE_RAFTD_JOIN_AUTO_RESIZE_H

@@ -14,15 +14,14 @@
 #include "common/node/node_id.h"
 #include "common/status/member_names.h"
 #include "raftd/conf/membership.h"
-#include "raftd/member/auto_leader.h"
+#include "raftd/member/converge.h"
 #include "raftd/member/leader.h"
 #include "raftd/member/request_codec.h"
 #include "raftd/member/rules.h"
 
 /*
  * How many times per election timeout the service does its periodic work. It retries temporarily
- * rejected requests and, on the leader, checks the membership for missing data directory ids and
- * client URLs.
+ * rejected requests and, on the leader, runs the planner.
  */
 #define PAUSES_PER_TIMEOUT 10u
 
@@ -88,7 +87,7 @@ void member_service_destroy(struct member_service *service)
 
 static uint64_t pause_ms(const struct member_service *service)
 {
-    uint64_t ms = service->options.election_timeout_ms / PAUSES_PER_TIMEOUT;
+    uint64_t ms = service->options.config->election_timeout_ms / PAUSES_PER_TIMEOUT;
 
     return ms > 0 ? ms : 1;
 }
@@ -205,7 +204,7 @@ static void check_transfer(struct member_service *service, struct ms_instant now
     member_outcome_set(&outcome, MS_MEMBER_NOT_READY,
                        "member %s did not become leader within an election timeout",
                        MS_MEMBER(transfer.target));
-    if (transfer.requester != service->options.self) {
+    if (transfer.requester != service->options.config->id) {
         send_peer_response(service, transfer.requester, &transfer.id, transfer.attempt, &outcome);
         return;
     }
@@ -242,7 +241,8 @@ void member_service_submit(struct member_service *service, const struct member_r
     if (ms_member_is_add(pending.goal.operation) && pending.goal.id == 0) {
         pending.goal.id = ms_node_id_generate();
     }
-    if (member_rules_check(&pending.goal, service->options.security, text) != MS_MEMBER_OK) {
+    if (member_rules_check(&pending.goal, ms_config_peer_security(service->options.config), text) !=
+        MS_MEMBER_OK) {
         send_response(service, &pending, MS_MEMBER_INVALID, text);
         return;
     }
@@ -283,10 +283,10 @@ static void send_to_leader(struct member_service *service, struct request *reque
     request->sent_at = now;
     peer_request = (struct member_peer_request){
         .id = request->id, .attempt = request->attempt, .term = basic->term, .goal = request->goal};
-    if (basic->lead == service->options.self) {
+    if (basic->lead == service->options.config->id) {
         struct member_outcome outcome;
 
-        member_leader_decide(&service->leader, service->options.self, &peer_request,
+        member_leader_decide(&service->leader, service->options.config->id, &peer_request,
                              service->applied, &outcome);
         handle_outcome(service, request, &outcome, now);
         member_leader_refresh(&service->leader, now);
@@ -340,7 +340,7 @@ static void expire(struct member_service *service, struct request *request)
 static void advance(struct member_service *service, struct request *request, struct ms_instant now)
 {
     const struct raft_basic_status *basic = basic_of(service);
-    uint64_t timeout_ms = service->options.election_timeout_ms;
+    uint64_t timeout_ms = service->options.config->election_timeout_ms;
 
     if (request->deadline.ns <= now.ns) {
         expire(service, request);
@@ -402,7 +402,7 @@ void member_service_run(struct member_service *service, struct ms_instant now)
     }
     if (register_now) {
         service->register_at = ms_clock_add_ms(now, pause_ms(service));
-        member_leader_register(&service->leader);
+        member_converge(&service->leader);
     }
 }
 
@@ -447,13 +447,7 @@ bool member_service_handle_auto(struct member_service *service, const struct aut
                                 struct ms_instant now, struct auto_response *out)
 {
     member_leader_refresh(&service->leader, now);
-    return auto_leader_step(&service->leader, request, out);
-}
-
-void member_service_converge(struct member_service *service, struct ms_instant now)
-{
-    member_leader_refresh(&service->leader, now);
-    auto_leader_converge(&service->leader);
+    return member_converge_request(&service->leader, request, out);
 }
 
 /* ---- applied entries ---- */
@@ -534,9 +528,6 @@ static bool is_fulfilled(const struct ms_conf_state *conf, const struct member_g
 
 void member_service_restored(struct member_service *service, raft_index index, raft_term term)
 {
-    const struct member_service_callbacks *calls = &service->options.calls;
-    const struct ms_conf_state *conf = calls->membership(calls->ctx);
-
     service->register_at = (struct ms_instant){0};
     for (size_t i = 0; i < MEMBER_SERVICE_REQUESTS_MAX; i++) {
         struct request *request = &service->requests[i];
@@ -545,7 +536,7 @@ void member_service_restored(struct member_service *service, raft_index index, r
             request->goal.operation == MS_MEMBER_TRANSFER) {
             continue;
         }
-        if (is_fulfilled(conf, &request->goal)) {
+        if (is_fulfilled(service->options.conf, &request->goal)) {
             request->done_index = index;
         } else {
             finish_request(service, request, MS_MEMBER_UNKNOWN,
@@ -565,7 +556,7 @@ void member_service_removed(struct member_service *service)
             continue;
         }
         if (request->goal.operation == MS_MEMBER_REMOVE &&
-            request->goal.id == service->options.self) {
+            request->goal.id == service->options.config->id) {
             finish_request(service, request, MS_MEMBER_OK, "");
         } else {
             finish_request(service, request,

@@ -2,8 +2,14 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/clock.h"
+
+/* The problems that keep a member from working, and those that end when it has caught up. */
+#define PROBLEMS_UNFIT (MS_PROBLEMS_CANNOT_STORE | MS_PROBLEM_QUARANTINED)
+#define PROBLEMS_BEHIND \
+    (MS_PROBLEM_NO_LEADER | MS_PROBLEM_LAGGING | MS_PROBLEM_CATCHING_UP | MS_PROBLEM_LOG_CORRUPT)
 
 /* ---- callbacks for the member service ---- */
 
@@ -14,85 +20,90 @@ static void core_status(void *ctx, struct raft_status *out)
     raft_status(changes->env->raft, out);
 }
 
-static const struct ms_conf_state *applied_membership(void *ctx)
+static bool is_established(const struct raftd_changes *changes, raft_term term)
 {
-    const struct raftd_changes *changes = ctx;
-
-    return &changes->membership->conf;
-}
-
-static bool is_established(void *ctx)
-{
-    const struct raftd_changes *changes = ctx;
-    struct raft_basic_status basic;
-
     /*
      * Use lead_since only if it belongs to the current term. After an election, it still refers to
      * the previous leader until the node has processed the Raft core's next Ready.
      */
-    raft_basic_status(changes->env->raft, &basic);
-    return basic.term == changes->election->known_term &&
+    return term == changes->election->known_term &&
            ms_clock_elapsed_ms(changes->election->lead_since, changes->env->now) >=
                changes->env->config.election_timeout_ms;
 }
 
-static bool peer_is_active(void *ctx, node_id peer)
+/* Returns the voters that are missing from the voter_set of a member's report. */
+static member_set unreached_by(const struct ms_member_report *report, member_set voters)
 {
-    const struct raftd_changes *changes = ctx;
+    member_set unreached = 0;
 
-    return departures_is_present(changes->departures, peer);
+    for (uint64_t set = report->voter_set; voters != 0; voters &= voters - 1, set >>= 1) {
+        unreached |= (set & 1) == 0 ? voters & -voters : 0;
+    }
+    return unreached;
 }
 
-static bool can_store(void *ctx, node_id id)
+static void observe(void *ctx, const struct raft_status *status, struct member_facts *facts)
 {
     const struct raftd_changes *changes = ctx;
+    const struct ms_instant now = changes->env->now;
 
-    return member_reports_can_store(changes->reports, id, changes->env->now);
+    facts->is_established = is_established(changes, status->basic.term);
+    for (size_t i = 0; i < facts->count; i++) {
+        const node_id id = changes->membership->conf.members[i].id;
+        const struct raft_progress_status *progress = membership_progress(status, id);
+        const struct ms_member_report *report = member_reports_of(changes->reports, id, now);
+        const uint32_t problems = report != NULL ? report->problems : MS_PROBLEM_CATCHING_UP;
+        const member_set member = member_at(i);
+
+        facts->stopping |= departures_is_stopping(changes->departures, id) ? member : 0;
+        facts->released |= departures_is_released(changes->departures, id) ? member : 0;
+        if (progress == NULL || (member & facts->released) != 0 ||
+            (member != facts->self && !health_peer_is_active(changes->health, id, now))) {
+            continue;
+        }
+        facts->present |= member;
+        facts->rank[i] = (uint64_t)leader_policy_rank(changes->policy, progress) << 32 |
+                         (UINT32_MAX - MIN(status->basic.last_index - progress->match, UINT32_MAX));
+        if (member_reports_is_cut_off(changes->reports, id, now)) {
+            continue;
+        }
+        if ((problems & PROBLEMS_UNFIT) == 0) {
+            const bool is_behind =
+                (problems & PROBLEMS_BEHIND) != 0 || progress->state == RAFT_PROGRESS_SNAPSHOT;
+
+            *(is_behind ? &facts->recovering : &facts->working) |= member;
+        }
+        if (member == facts->self) {
+            continue;
+        }
+        if (report != NULL && report->voters_hash == changes->reports->voters_hash) {
+            facts->cut_off[i] = unreached_by(report, facts->voters) & ~facts->self;
+        } else {
+            facts->cut_off[i] = facts->voters & ~facts->self & ~member;
+            facts->outdated |= member;
+        }
+    }
 }
 
-static bool is_stopping(void *ctx, node_id id)
-{
-    const struct raftd_changes *changes = ctx;
-
-    return departures_is_stopping(changes->departures, id);
-}
-
-static uint64_t advertised_data_id(void *ctx, node_id peer)
-{
-    const struct raftd_changes *changes = ctx;
-
-    return admission_data_id(changes->admission, peer);
-}
-
-static const char *advertised_client_urls(void *ctx, node_id peer)
+static void planned(void *ctx, struct ms_member_wait wait, node_id released)
 {
     struct raftd_changes *changes = ctx;
 
-    return address_book_client_urls(changes->addresses, peer);
+    member_reports_set_wait(changes->reports, wait);
+    departures_respond(changes->departures, wait.reason, released);
 }
 
-static const char *advertised_name(void *ctx, node_id peer)
+static void advertised(void *ctx, node_id id, struct member_context *out)
 {
     struct raftd_changes *changes = ctx;
-
-    return address_book_name(changes->addresses, peer);
-}
-
-/* Returns the zone and leader priority that a member has reported, or NULL if they are unknown. */
-static const struct ms_placement *advertised_placement(void *ctx, node_id id)
-{
-    const struct raftd_changes *changes = ctx;
     const struct ms_member_report *report =
         member_reports_of(changes->reports, id, changes->env->now);
 
-    return report != NULL && report->placement.is_set != 0 ? &report->placement : NULL;
-}
-
-static uint32_t transfer_rank(void *ctx, const struct raft_progress_status *progress)
-{
-    const struct raftd_changes *changes = ctx;
-
-    return leader_policy_rank(changes->policy, progress);
+    out->data_id = admission_data_id(changes->admission, id);
+    out->placement = report != NULL ? report->placement : (struct ms_placement){0};
+    (void)snprintf(out->client_urls, sizeof(out->client_urls), "%s",
+                   address_book_client_urls(changes->addresses, id));
+    (void)snprintf(out->name, sizeof(out->name), "%s", address_book_name(changes->addresses, id));
 }
 
 /* Returns true if the change removes this node or demotes it to a learner. */
@@ -174,51 +185,25 @@ static void respond_to_member_request(void *ctx, const struct member_requester *
 
 int raftd_changes_create_service(struct raftd_changes *changes)
 {
-    const struct member_service_options options = {
-        .self = changes->env->config.id,
-        .incarnation_id = changes->env->options.incarnation_id,
-        .election_timeout_ms = changes->env->config.election_timeout_ms,
-        .security = ms_config_peer_security(&changes->env->config),
-        .allows_quorum_loss = !changes->env->config.strict_reconfig_check,
-        .max_learners = changes->env->config.max_learners,
-        .declared = changes->env->config.declared,
-        .calls = {.status = core_status,
-                  .membership = applied_membership,
-                  .is_connected = peer_is_active,
-                  .can_store = can_store,
-                  .is_stopping = is_stopping,
-                  .is_established = is_established,
-                  .data_id = advertised_data_id,
-                  .client_urls = advertised_client_urls,
-                  .name = advertised_name,
-                  .placement = advertised_placement,
-                  .transfer_rank = transfer_rank,
-                  .propose = propose_change,
-                  .transfer = transfer_leader,
-                  .propose_empty = propose_empty,
-                  .send_control = send_control,
-                  .respond = respond_to_member_request,
-                  .ctx = changes}};
+    const struct member_service_options options = {.config = &changes->env->config,
+                                                   .conf = &changes->membership->conf,
+                                                   .incarnation_id =
+                                                       changes->env->options.incarnation_id,
+                                                   .calls = {.status = core_status,
+                                                             .observe = observe,
+                                                             .planned = planned,
+                                                             .advertised = advertised,
+                                                             .propose = propose_change,
+                                                             .transfer = transfer_leader,
+                                                             .propose_empty = propose_empty,
+                                                             .send_control = send_control,
+                                                             .respond = respond_to_member_request,
+                                                             .ctx = changes}};
 
     return member_service_create(&options, &changes->service);
 }
 
 /* ---- automatic membership ---- */
-
-void raftd_changes_tick(struct raftd_changes *changes)
-{
-    struct raftd_env *env = changes->env;
-
-    raft_basic_status(env->raft, &env->basic);
-    if (env->basic.state != RAFT_STATE_LEADER || !is_established(changes)) {
-        return;
-    }
-    if (env->config.declared[0] != '\0' &&
-        departures_is_present(changes->departures, env->config.id)) {
-        member_service_converge(changes->service, env->now);
-    }
-    departures_lead(changes->departures);
-}
 
 /* Returns true if the sender is allowed to make this request for automatic membership. */
 static bool is_authorized(const struct raftd_changes *changes, const struct peer_connection *sender,

@@ -8,9 +8,11 @@
 
 #include "raftd/api/client.h"
 #include "raftd/leader/election.h"
+#include "raftd/leader/policy.h"
 #include "raftd/leader/transfer.h"
 #include "raftd/node/departures.h"
 #include "raftd/reports/address_book.h"
+#include "raftd/reports/health.h"
 #include "raftd/reports/members.h"
 
 /* Set the pointers in the first group, which are borrowed, and zero the rest. */
@@ -20,7 +22,8 @@ struct raftd_changes {
     const struct admission *admission;
     const struct election *election;
     const struct leader_policy *policy;
-    const struct member_reports *reports;
+    const struct health *health;
+    struct member_reports *reports;
     struct address_book *addresses;
     struct departures *departures;
     struct leader_transfer *transfer;
@@ -31,9 +34,6 @@ struct raftd_changes {
 
 /* Creates changes->service, which the caller must destroy. Returns MS_OK or MS_ENOMEM. */
 int raftd_changes_create_service(struct raftd_changes *changes);
-
-/* On the leader, removes undeclared members and releases stopping ones. Call it on every tick. */
-void raftd_changes_tick(struct raftd_changes *changes);
 
 /*
  * Responds to a request for automatic membership, as in peers_events.auto_respond. Returns true if

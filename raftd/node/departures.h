@@ -2,16 +2,15 @@
  * Delays the stop of a member until the quorum can do without it. This applies to SIGTERM if
  * --initial-cluster is a file (common/config/initial_cluster.h).
  *
- * On every tick, a stopping member announces that to all others. Only the leader releases it, so
- * two members never leave because each counts on the other. A released member counts as unreachable
- * for all later releases and membership changes.
+ * On every tick, a stopping member announces that to all others. Only the leader releases it
+ * (raftd/member/plan.h), so two members never leave because each counts on the other. A member that
+ * is not released gives up by itself, after a time that depends on the leader's reason.
  */
 #ifndef METASTORE_RAFTD_NODE_DEPARTURES_H
 #define METASTORE_RAFTD_NODE_DEPARTURES_H
 
-#include "raftd/leader/policy.h"
+#include "common/status/next_step.h"
 #include "raftd/node/env.h"
-#include "raftd/reports/health.h"
 #include "raftd/reports/members.h"
 
 struct departure {
@@ -24,12 +23,13 @@ struct departure {
 struct departures {
     struct raftd_env *env;
     const struct ms_conf_state *conf;
-    const struct health *health;
     const struct member_reports *reports;
-    const struct leader_policy *policy;
 
     uint64_t tick;
-    uint64_t needed_tick; /* When this member last had a reason to keep running. */
+    uint64_t stopping_ticks; /* For how long this member has been stopping. */
+    uint64_t idle_ticks;     /* The same, since another member was last catching up. */
+    uint64_t wait_timeouts;  /* The limit for idle_ticks, or 0 until a leader responds. */
+    uint64_t logged_reason;
     struct departure members[MS_STATUS_MEMBERS_MAX];
 };
 
@@ -39,8 +39,8 @@ struct departures {
  */
 void departures_tick(struct departures *departures);
 
-/* Responds to all stopping members. An established leader calls this function on every tick. */
-void departures_lead(struct departures *departures);
+/* On the leader, releases member `released`, unless it is 0, and tells the others to wait. */
+void departures_respond(struct departures *departures, enum ms_wait reason, node_id released);
 
 /* Handles a PEERS_CONTROL_DEPARTURE message. Returns MS_EPROTO if it is malformed. */
 int departures_handle(struct departures *departures, node_id from, const uint8_t *data,
@@ -49,7 +49,7 @@ int departures_handle(struct departures *departures, node_id from, const uint8_t
 /* Returns true if a member wants to stop, whether or not it has been released. */
 bool departures_is_stopping(const struct departures *departures, node_id id);
 
-/* Returns true if a member, which may be this one, is active and has not been released. */
-bool departures_is_present(const struct departures *departures, node_id id);
+/* Returns true if a member may stop, or has given up waiting. */
+bool departures_is_released(const struct departures *departures, node_id id);
 
 #endif

@@ -185,7 +185,6 @@ static void handle_tick(struct raftd_node *node)
     node->transfer.cannot_read_snapshots = snapshot_exchange_cannot_read(
         node->snapshots.exchange, node->env.config.election_timeout_ms);
     leader_transfer_tick(&node->transfer, node->env.raft, stalled, node->env.now);
-    raftd_changes_tick(&node->changes);
     raftd_members_check_removal(&node->members);
     publish_progress(node);
     raftd_publisher_sample_health(&node->publisher);

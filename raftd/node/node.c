@@ -153,17 +153,15 @@ static void init_queues(struct raftd_node *node)
                                          .snapshots = &node->snapshots};
     commit_coalescer_init(&node->outbox.coalescer, &node->env.options.alloc,
                           node->env.options.commit_delay_ms);
-    node->departures = (struct departures){.env = &node->env,
-                                           .conf = &node->members.membership.conf,
-                                           .health = &node->health,
-                                           .reports = &node->reports,
-                                           .policy = &node->priorities.policy};
+    node->departures = (struct departures){
+        .env = &node->env, .conf = &node->members.membership.conf, .reports = &node->reports};
     node->changes = (struct raftd_changes){.env = &node->env,
                                            .membership = &node->members.membership,
                                            .admission = &node->admission,
                                            .election = &node->election,
                                            .policy = &node->priorities.policy,
                                            .departures = &node->departures,
+                                           .health = &node->health,
                                            .reports = &node->reports,
                                            .addresses = &node->addresses,
                                            .transfer = &node->transfer,

@@ -25,6 +25,7 @@ enum tag {
     TAG_SLOW_SIGNALS = 15,
     TAG_SLOW_CLIENT = 16,
     TAG_SLOW_PREFIX = 17,
+    TAG_WAIT = 18,
 };
 
 struct field {
@@ -40,7 +41,7 @@ static void wire_field(struct ms_wire *wire, struct field *field)
 }
 
 static_assert(sizeof(struct ms_running_hash) == 104 && sizeof(struct ms_round_trip) == 16 &&
-                  sizeof(struct ms_slow_signals) == 80,
+                  sizeof(struct ms_slow_signals) == 80 && sizeof(struct ms_member_wait) == 16,
               "another layout needs another tag");
 
 /* A value that is one 64-bit number, or a struct of them. */
@@ -102,6 +103,9 @@ size_t report_codec_encode(const struct ms_member_report *report,
     put_nonzero(&wire, TAG_CHECKPOINT_FORMAT, report->checkpoint_format);
     if (report->running_hash.round != 0) {
         put_numbers(&wire, TAG_RUNNING_HASH, &report->running_hash, sizeof(report->running_hash));
+    }
+    if (report->wait.reason != 0) {
+        put_numbers(&wire, TAG_WAIT, &report->wait, sizeof(report->wait));
     }
     for (uint32_t i = 0; i < report->round_trip_count; i++) {
         put_numbers(&wire, TAG_ROUND_TRIP, &report->round_trips[i], sizeof(report->round_trips[i]));
@@ -201,6 +205,8 @@ static bool get_field(enum tag tag, struct ms_bytes value, struct ms_member_repo
         return get_name(value, report->slow.source.client);
     case TAG_SLOW_PREFIX:
         return get_name(value, report->slow.source.prefix);
+    case TAG_WAIT:
+        return get_numbers(value, &report->wait, sizeof(report->wait));
     case TAG_ROUND_TRIP:
         if (report->round_trip_count == MS_ROUND_TRIPS_MAX) {
             return value.len_bytes == sizeof(struct ms_round_trip);

@@ -9,6 +9,7 @@
 #include "common/base/clock.h"
 #include "common/base/le.h"
 #include "common/base/log.h"
+#include "common/node/quorum.h"
 #include "common/status/member_names.h"
 #include "raftd/reports/codec.h"
 
@@ -241,6 +242,7 @@ void member_reports_set_own(struct member_reports *reports, const struct ms_memb
 {
     const uint64_t sent_hash = reports->own.voters_hash;
     const uint64_t sent_set = reports->own.voter_set;
+    const struct ms_member_wait wait = own->is_leader ? reports->own.wait : own->wait;
     bool has_changed = own->problems != reports->own.problems ||
                        own->is_leader != reports->own.is_leader ||
                        own->is_unelectable != reports->own.is_unelectable;
@@ -254,6 +256,7 @@ void member_reports_set_own(struct member_reports *reports, const struct ms_memb
     reports->own = *own;
     reports->own.voters_hash = reports->voters_hash;
     reports->own.voter_set = sent_set;
+    reports->own.wait = wait;
     if (has_changed || reports->has_changed) {
         reports->own.voter_set =
             own->is_leader ? confirmed_voters(reports, now) : reached_voters(reports, now);
@@ -472,12 +475,12 @@ const struct ms_member_report *member_reports_of(const struct member_reports *re
     return &reports->members[at].report;
 }
 
-bool member_reports_can_store(const struct member_reports *reports, node_id id,
-                              struct ms_instant now)
+void member_reports_set_wait(struct member_reports *reports, struct ms_member_wait wait)
 {
-    const struct ms_member_report *report = member_reports_of(reports, id, now);
-
-    return report == NULL || (report->problems & MS_PROBLEMS_CANNOT_STORE) == 0;
+    if (wait.reason != reports->own.wait.reason || wait.member != reports->own.wait.member) {
+        reports->own.wait = wait;
+        reports->send_at.ns = 0;
+    }
 }
 
 uint32_t member_reports_reach(const struct member_reports *reports, node_id id,
@@ -528,7 +531,7 @@ bool member_reports_reaches_quorum(const struct member_reports *reports,
                            : conf->members[i].id == reports->self;
         }
     }
-    return reached > voters / 2;
+    return reached >= ms_quorum(voters);
 }
 
 static struct ms_member_health health_of(const struct member_reports *reports,

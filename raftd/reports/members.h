@@ -125,9 +125,8 @@ bool member_reports_is_cut_off(const struct member_reports *reports, node_id pee
 const struct ms_member_report *member_reports_of(const struct member_reports *reports, node_id id,
                                                  struct ms_instant now);
 
-/* Returns false if a member, which may be this node, reports that it cannot store entries. */
-bool member_reports_can_store(const struct member_reports *reports, node_id id,
-                              struct ms_instant now);
+/* Sets the reason that this node reports while it leads, and makes a report due if it is new. */
+void member_reports_set_wait(struct member_reports *reports, struct ms_member_wait wait);
 
 /*
  * Returns how many others a member reaches in both directions, up to MS_ROUND_TRIPS_MAX. For a

@@ -116,17 +116,7 @@ static int request(struct replacement *r, struct ms_err *err)
     if (ms_node_id_parse(operands[0], &literal) && literal == r->id) {
         command.words[command.word_count++] = "--force";
     } else {
-        const json_t *member = find_newest(r->response, r->id);
-
-        r->is_new = text_of(member, "next_step")[0] != '\0';
-        /* A finished move looks like this, and its new node may be down for any reason. */
-        if (!r->is_new && r->arguments->operand_count > 1 &&
-            strcmp(url, text_of(member, "peer_url")) == 0) {
-            return ms_err_set(err, MS_EINVAL, 0,
-                              "member %s already has that URL, and may be the replacement already; "
-                              "to replace it again, give its id %" PRIu64 " instead of its name",
-                              MS_MEMBER(r->id), r->id);
-        }
+        r->is_new = text_of(find_newest(r->response, r->id), "next_step")[0] != '\0';
     }
     return execute(r, &command, err);
 }

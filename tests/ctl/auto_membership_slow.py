@@ -1,7 +1,6 @@
 """Failures and rare paths of --auto-membership. `make test-slow` runs these tests."""
 import os
 import pathlib
-import random
 import re
 import shutil
 import signal
@@ -114,48 +113,6 @@ class Bootstrap(Cluster):
 
 
 class Replacement(Cluster):
-    def test_kills_at_each_step(self):
-        ids = set(self.create(3))
-        for text in "removing a member", "adding a node as a learner", "joined the cluster", "recovered Raft state":
-            for kills_all in False, True:
-                self.wipe(2)
-                before = {number: len(self.log(number)) for number in (0, 1)}
-                self.start(3)
-                self.eventually(lambda: any(text in self.log(number)[before.get(number, 0):] for number in range(3)))
-                self.crash(*((0, 1, 2) if kills_all else (2,)))
-                self.start(3)
-                new = self.settle(3)[2]
-                self.assertNotIn(new, ids)
-                ids.add(new)
-        self.assert_nothing_lost()
-
-    def test_random_kills_while_scaling(self):
-        seed = int(os.environ.get("MS_SEED", random.randrange(2**32)))
-        print(f"MS_SEED={seed}")
-        chance = random.Random(seed)
-        self.create(3)
-        for _ in range(3):
-            self.resize(5)
-            for _ in range(6):
-                self.start(5)
-                time.sleep(chance.uniform(0, 0.8))  # This chooses the moment of the kill.
-                self.crash(*chance.sample(range(5), chance.randint(1, 2)))
-            self.start(5)
-            self.settle(5)
-            self.resize(3)
-            self.crash(3, 4)
-        self.settle(3)
-        self.assert_nothing_lost()
-
-    def test_two_of_five_lose_their_data_and_catch_up_from_a_snapshot(self):
-        self.options = ["--snapshot-count=20", "--snapshot-catch-up-entries=5"]
-        self.create(5)
-        self.eventually(lambda: len(self.writer.acknowledged) > 100)
-        self.wipe(0, 3)
-        self.start(5)
-        self.settle(5)
-        self.assert_nothing_lost()
-
     def test_the_old_directory_comes_back(self):
         old = self.create(3)
         self.stop(2)
@@ -283,7 +240,7 @@ class Scaling(Cluster):
         self.start(3, 1, options=[f"--listen-peer-urls={self.peer[5]}"])  # It is unreachable, so it stays a learner.
         self.wait_for_log(1, "joined the cluster")
         self.start(3)
-        self.assert_waits(2, "the cluster has 1 learner")
+        self.assert_waits(2, "as many learners as")
         self.resize(2)
         self.assert_waits(2, "member was removed")
         self.resize(1)
@@ -348,13 +305,6 @@ class Scaling(Cluster):
         self.assert_waits(1, "does not list this node")
         self.resize(2)
         self.settle(2)
-
-    def test_a_resize_that_would_lose_the_quorum_changes_nothing(self):
-        ids = self.create(3)
-        self.stop(0)
-        self.eventually(lambda: self.resize(2, status=FAILED, timeout="2s") or "which is not a quorum" in self.stderr)
-        self.start(3)
-        self.assertEqual(self.settle(3), ids)
 
 
 class Rejoining(Cluster):

@@ -1,6 +1,6 @@
 """The main paths of --auto-membership. auto_membership_slow.py and declared_members_slow.py have the rest."""
 from auto_fixture import AutoCase, DeclaredCase
-from fixture import FAILED, NODE, USAGE
+from fixture import CTL, FAILED, NODE, USAGE
 
 
 class AutoMembership(AutoCase):
@@ -72,6 +72,34 @@ class DeclaredMembers(DeclaredCase):
         self.assertEqual(self.settle(1), old[:1])
         self.start(3)
         self.assertEqual(set(self.settle(3)) & set(old), {old[0]})
+        self.assert_nothing_lost()
+
+    def test_the_only_member_moves_as_the_guide_says(self):
+        old = self.create(1)
+        for number in 0, 1:
+            with open(f"{self.dir}/db-{number}.list", "w") as file:
+                file.write(f"db-0={self.peer[1]}\nold={self.peer[0]}\n")
+        command = self.spawn(CTL, "-S", "db-0/admin.sock", "member", "replace", "db-0", self.peer[1])
+        self.eventually(lambda: "until the leader reaches it" in self.ctl("-S", "db-0/admin.sock", "status"))
+        AutoCase.start(self, 1, 1, options=["--name=db-0", f"--initial-cluster={self.dir}/db-1.list"])
+        self.wait_for_log(0, "was replaced by the one at")
+        self.eventually(lambda: list(self.members(1)) == [self.peer[1]])
+        self.assertNotIn(self.members(1)[self.peer[1]]["ID"], old)
+        self.assertEqual(command.status(), 0)
+        self.assert_nothing_lost()
+
+    def test_nodes_stop_one_by_one_and_say_why_they_wait(self):
+        self.options = ["--heartbeat-interval=25", "--election-timeout=250"]
+        ids = self.create(3)
+        self.stop(0)
+        self.wait_for_writes()
+        self.terminate(1)
+        self.wait_for_log(1, "a second SIGTERM stops it now")
+        self.eventually(lambda: "member db-1 waits to stop" in self.ctl("-S", "db-2/admin.sock", "status"))
+        self.reap(1)
+        self.stop(2)
+        self.start(3)
+        self.assertEqual(self.settle(3), ids)
         self.assert_nothing_lost()
 
     def test_a_prepared_node_that_joins_again_serves_only_with_authentication(self):

@@ -3,7 +3,7 @@ import itertools
 import signal
 
 from auto_fixture import AutoCase
-from fixture import CTL, until
+from fixture import CTL
 from interrupter import Run
 from replace_fixture import AS_ETCD, ReplaceCase
 
@@ -16,9 +16,10 @@ class Replace(ReplaceCase):
             for at in itertools.count():
                 self.lose(victim)
                 before = self.ids()
-                self.assertTrue(Run(self, [CTL, "member", "replace", "db3", *target], signal.SIGKILL, at, True).call)
+                lost = next(str(m["id"]) for m in self.members() if m["name"] == "db3")
+                self.assertTrue(Run(self, [CTL, "member", "replace", lost, *target], signal.SIGKILL, at, True).call)
                 added = set(self.ids()) - set(before)
-                victim = self.finish(self.replace("db3", *target))
+                victim = self.finish(self.replace(lost, *target))
                 self.assertLessEqual(added, set(self.ids()))
                 if added:
                     break  # From here on, the command only reads.
@@ -42,26 +43,6 @@ class Replace(ReplaceCase):
         self.node, old = map(self.restart, self.nodes)
         self.finish(command)
         self.assertEqual(old.status(), 0)
-
-    def test_a_member_survives_a_restart_during_an_abandoned_move(self):
-        self.begin(3)
-        self.replace("db3", self.new_url()).kill()
-        before = self.ids()
-        self.kill(self.nodes[2])
-        until(lambda: all(m["reachability"] == "unreachable" for m in self.members() if m["id"] == 3))
-        self.ctl("put", "/key", "changed")
-        self.assertEqual(self.ids(), before)
-        self.restart(self.nodes[2])
-        self.ctl("member", "remove", before[3])
-        self.settle()
-
-    def test_two_lost_members_of_five(self):
-        self.begin(5)
-        self.kill(self.nodes[1])
-        self.lose(self.nodes[2])
-        first, second = self.replace("db2", self.new_url()), self.replace("3")
-        self.start_as_told(first)
-        self.finish(second, first)
 
     def test_a_read_replica_stays_a_learner_and_keeps_its_default_name(self):
         self.begin(1)

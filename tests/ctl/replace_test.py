@@ -56,9 +56,23 @@ class Replace(ReplaceCase):
         command = self.replace("db3", url, style=WITH_NAME)
         self.assertRegex(command.advice[-1], "^db1=.*,db2=.*,db3=")
         self.lose(self.finish(command))
+        self.assert_rejected("may be the replacement already", "replace", "db3")
         self.assert_rejected("may be the replacement already", "replace", "db3", url)
-        advised = re.search(r"give its id (\d+)", self.stderr)[1]
+        advised = re.search(r"its id (\d+)", self.stderr)[1]
         self.finish(self.replace(advised, url))
+
+    def test_a_removed_member_that_had_joined_does_not_start_again(self):
+        self.begin(2)
+        self.ctl("member", "add", "3", self.new_url(), "--learner")
+        urls = ",".join(member["peer_url"] for member in self.members())
+        added = self.start_node(self.new_url().rpartition(":")[2], "added", "--id=3", "--join", "--node-dir=added",
+                                f"--cluster={urls}")
+        self.ctl("member", "promote", "3")
+        self.ctl("member", "remove", "3")
+        self.assertEqual(added.status(), 0)
+        again = self.spawn(*added.args)
+        self.assertEqual(again.status(), 1)
+        self.assertIn("was removed from the cluster", self.errors(again))
 
     def test_a_voter_stays_while_another_cannot_store(self):
         self.begin(3)
@@ -68,5 +82,5 @@ class Replace(ReplaceCase):
             self.addCleanup(os.kill, pid, signal.SIGCONT)
         self.ctl("put", "/key", "pending")
         until(lambda: "stalled" in self.members()[2]["problems"])
-        self.assert_rejected("the quorum needs member db2", "remove", "db2")
-        self.assert_rejected("the quorum needs member db2", "replace", "2")
+        self.assert_rejected("only 1 of 2 voters would work", "remove", "db2")
+        self.assert_rejected("only 1 of 2 voters would work", "replace", "2")

@@ -208,9 +208,9 @@ readinessProbe:
 # Time for which a deleted pod keeps serving, so that the Service can stop sending clients to it.
 # It has an effect on Kubernetes 1.30 and later.
 shutdownDelaySeconds: 3
-# The longest time for which a deleted pod keeps running because the quorum needs it. Lowering
-# replicaCount needs at least 120.
-terminationGracePeriodSeconds: 3600
+# A deleted pod that the quorum needs gives up by itself, after at most 600 election timeouts.
+# Lowering replicaCount needs at least 120 seconds.
+terminationGracePeriodSeconds: 660
 
 # These meet the restricted Pod Security level. The image runs under any user id.
 podSecurityContext:

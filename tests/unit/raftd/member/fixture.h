@@ -47,6 +47,7 @@ struct node {
     struct world *world;
     node_id id;
     struct member_service *service;
+    struct ms_config config;
     struct ms_conf_state conf;
     raft_index applied;
     size_t responses;
@@ -103,77 +104,41 @@ static inline void fixture_status(void *ctx, struct raft_status *out)
     }
 }
 
-/* Returns the membership that the node has applied. */
-static inline const struct ms_conf_state *fixture_membership(void *ctx)
-{
-    const struct node *node = ctx;
-
-    return &node->conf;
-}
-
-/*
- * Always returns true, meaning that the node has been the leader for a while. Only such a leader
- * can conclude that an inactive voter is down.
- */
-static inline bool fixture_is_established(void *ctx)
-{
-    (void)ctx;
-    return true;
-}
-
-/* Returns true unless the test has marked the peer as unreachable. */
-static inline bool fixture_is_connected(void *ctx, node_id peer)
-{
-    const struct node *node = ctx;
-
-    return peer > NODES || !node->world->unreachable[peer];
-}
-
-/* Lets every member store entries. */
-static inline bool fixture_can_store(void *ctx, node_id id)
-{
-    (void)ctx;
-    (void)id;
-    return true;
-}
-
-/* Returns a fixed data directory id for each simulated node, and 0 for any other node id. */
-static inline uint64_t fixture_data_id(void *ctx, node_id peer)
-{
-    (void)ctx;
-    return peer <= NODES ? 0xd000 + peer : 0;
-}
-
-/* Returns the client URLs that the test set for the peer, or "". */
-static inline const char *fixture_client_urls(void *ctx, node_id peer)
+/* Lets every reachable member work, under a leader that is established. */
+static inline void fixture_observe(void *ctx, const struct raft_status *status,
+                                   struct member_facts *facts)
 {
     const struct world *world = ((const struct node *)ctx)->world;
 
-    return peer <= NODES && world->client_urls[peer] != NULL ? world->client_urls[peer] : "";
+    for (size_t i = 0; i < status->progress_count; i++) {
+        const node_id id = status->progress[i].id;
+
+        facts->present |= id > NODES || !world->unreachable[id] ? member_at(i) : 0;
+    }
+    facts->working = facts->present;
+    facts->is_established = true;
 }
 
-/* Returns the name that the peer advertised. */
-static inline const char *fixture_name(void *ctx, node_id peer)
-{
-    const struct world *world = ((const struct node *)ctx)->world;
-
-    return peer <= NODES && world->names[peer] != NULL ? world->names[peer] : "";
-}
-
-/* Returns the placement that the member advertised, or NULL. */
-static inline const struct ms_placement *fixture_placement(void *ctx, node_id id)
-{
-    const struct world *world = ((const struct node *)ctx)->world;
-
-    return id <= NODES && world->placements[id].is_set != 0 ? &world->placements[id] : NULL;
-}
-
-/* Ranks all voters equally. */
-static inline uint32_t fixture_transfer_rank(void *ctx, const struct raft_progress_status *progress)
+/* Checks that nobody is released, because no member is stopping. */
+static inline void fixture_planned(void *ctx, struct ms_member_wait wait, node_id released)
 {
     (void)ctx;
-    (void)progress;
-    return 0;
+    (void)wait;
+    cr_assert_eq(released, 0);
+}
+
+/* Gives each simulated node a fixed data ID, and the attributes that the test has set. */
+static inline void fixture_advertised(void *ctx, node_id id, struct member_context *out)
+{
+    const struct world *world = ((const struct node *)ctx)->world;
+
+    if (id <= NODES) {
+        out->data_id = 0xd000 + id;
+        out->placement = world->placements[id];
+        (void)snprintf(out->name, sizeof(out->name), "%s", world->names[id] ?: "");
+        (void)snprintf(out->client_urls, sizeof(out->client_urls), "%s",
+                       world->client_urls[id] ?: "");
+    }
 }
 
 /* Appends the proposed change to the shared log. */
@@ -255,19 +220,13 @@ static inline void world_init(struct world *world, bool registered)
     for (node_id id = 1; id <= NODES; id++) {
         struct node *node = world_node(world, id);
         const struct member_service_options options = {
-            .self = id,
+            .config = &node->config,
+            .conf = &node->conf,
             .incarnation_id = 0xa000 + id,
-            .election_timeout_ms = ELECTION_MS,
             .calls = {.status = fixture_status,
-                      .membership = fixture_membership,
-                      .is_connected = fixture_is_connected,
-                      .can_store = fixture_can_store,
-                      .is_established = fixture_is_established,
-                      .data_id = fixture_data_id,
-                      .client_urls = fixture_client_urls,
-                      .name = fixture_name,
-                      .placement = fixture_placement,
-                      .transfer_rank = fixture_transfer_rank,
+                      .observe = fixture_observe,
+                      .planned = fixture_planned,
+                      .advertised = fixture_advertised,
                       .propose = fixture_propose,
                       .transfer = fixture_transfer,
                       .send_control = fixture_send_control,
@@ -276,6 +235,9 @@ static inline void world_init(struct world *world, bool registered)
 
         node->world = world;
         node->id = id;
+        node->config.id = id;
+        node->config.election_timeout_ms = ELECTION_MS;
+        node->config.strict_reconfig_check = 1;
         node->conf.member_count = NODES;
         for (node_id member = 1; member <= NODES; member++) {
             struct ms_conf_member *to = &node->conf.members[member - 1];

@@ -14,59 +14,29 @@
 /* A cluster of voters 1 to n, as seen by its leader, member 1. */
 struct world {
     struct ms_conf_state conf;
-    struct raft_status status;
+    bool is_busy;
+    uint64_t ranks[MEMBERS_MAX + 1];
     bool down[MEMBERS_MAX + 1];
     unsigned stalled; /* One bit for each id that cannot store entries. */
-    node_id started_successor;
-    uint32_t ranks[MEMBERS_MAX + 1];
-    bool is_new; /* True if the leader was elected recently. */
+    bool is_new;      /* True if the leader was elected recently. */
     bool allows_quorum_loss;
-    raft_index round_index;
+    bool is_behind; /* True if the learners have not caught up. */
+    struct member_facts facts;
     struct member_decision decision;
 };
-
-static bool is_connected(void *ctx, node_id peer)
-{
-    const struct world *world = ctx;
-
-    return peer <= MEMBERS_MAX ? !world->down[peer] : peer == world->started_successor;
-}
-
-static bool can_store(void *ctx, node_id id)
-{
-    const struct world *world = ctx;
-
-    return id > MEMBERS_MAX || (world->stalled >> id & 1) == 0;
-}
-
-static uint32_t transfer_rank(void *ctx, const struct raft_progress_status *progress)
-{
-    const struct world *world = ctx;
-
-    return progress->id <= MEMBERS_MAX ? world->ranks[progress->id] : 0;
-}
 
 static void add_member(struct world *world, node_id id, bool voter)
 {
     struct ms_conf_member *member = &world->conf.members[world->conf.member_count++];
-    struct raft_progress_status *progress = &world->status.progress[world->status.progress_count++];
 
     *member = (struct ms_conf_member){.id = id, .flags = voter ? MS_CONF_VOTER : MS_CONF_LEARNER};
     (void)snprintf(member->peer_url, sizeof(member->peer_url), "http://127.0.0.1:%d",
                    9020 + (int)id);
-    *progress = (struct raft_progress_status){.id = id, .match = 100, .is_learner = !voter};
 }
 
 static void init(struct world *world, node_id voters)
 {
     memset(world, 0, sizeof(*world));
-    world->status.basic = (struct raft_basic_status){.id = 1,
-                                                     .state = RAFT_STATE_LEADER,
-                                                     .lead = 1,
-                                                     .term = 2,
-                                                     .commit = 100,
-                                                     .applied = 100,
-                                                     .last_index = 100};
     for (node_id id = 1; id <= voters; id++) {
         add_member(world, id, true);
     }
@@ -74,16 +44,24 @@ static void init(struct world *world, node_id voters)
 
 static struct member_rules_inputs inputs_of(struct world *world)
 {
-    return (struct member_rules_inputs){.status = &world->status,
-                                        .conf = &world->conf,
-                                        .is_established = !world->is_new,
-                                        .allows_quorum_loss = world->allows_quorum_loss,
-                                        .round_index = world->round_index,
-                                        .is_member_down = !world->is_new,
-                                        .is_connected = is_connected,
-                                        .can_store = can_store,
-                                        .transfer_rank = transfer_rank,
-                                        .ctx = world};
+    struct member_facts *facts = &world->facts;
+
+    member_rules_read_membership(&world->conf, 1, facts);
+    for (size_t i = 0; i < facts->count; i++) {
+        const node_id id = world->conf.members[i].id;
+
+        if (id <= MEMBERS_MAX && !world->down[id]) {
+            facts->present |= member_at(i);
+            facts->rank[i] = world->ranks[id];
+            facts->working |= (world->stalled >> id & 1) == 0 ? member_at(i) : 0;
+        }
+    }
+    facts->caught_up = world->is_behind ? 0 : facts->working;
+    facts->steady = world->is_new ? 0 : UINT64_MAX;
+    facts->is_established = !world->is_new;
+    facts->is_busy = world->is_busy;
+    return (struct member_rules_inputs){
+        .conf = &world->conf, .allows_quorum_loss = world->allows_quorum_loss, .facts = facts};
 }
 
 static enum ms_member_code goal(struct world *world, enum ms_member_operation operation, node_id id,
@@ -189,7 +167,7 @@ Test(member_rules, voter_that_would_break_quorum_is_not_added)
     world.down[3] = true;
     cr_assert_eq(goal(&world, MS_MEMBER_ADD_VOTER, 4, "http://127.0.0.1:9024"), MS_MEMBER_NOT_READY,
                  "two of four voters are not a quorum");
-    expect_text(&world, "only 2 of 3 voters");
+    expect_text(&world, "only 2 of 4 voters");
     cr_assert_eq(goal(&world, MS_MEMBER_ADD_LEARNER, 4, "http://127.0.0.1:9024"), MS_MEMBER_OK);
     init(&world, 4);
     world.down[3] = true;
@@ -266,12 +244,13 @@ Test(member_rules, learner_that_caught_up_is_promoted)
     add_member(&world, 4, false);
     cr_assert_eq(goal(&world, MS_MEMBER_PROMOTE, 4, ""), MS_MEMBER_OK);
     cr_assert_eq(world.decision.change.type, RAFT_ADD_VOTER);
-    world.round_index = 100;
-    cr_assert_eq(goal(&world, MS_MEMBER_PROMOTE, 4, ""), MS_MEMBER_OK);
-    world.status.progress[3].match = 99;
+    world.is_behind = true;
     cr_assert_eq(goal(&world, MS_MEMBER_PROMOTE, 4, ""), MS_MEMBER_BUSY,
                  "the rejection must be temporary");
-    expect_text(&world, "up to entry 99 of 100");
+    expect_text(&world, "member 4 has not caught up");
+    world.stalled = 1u << 4;
+    cr_assert_eq(goal(&world, MS_MEMBER_PROMOTE, 4, ""), MS_MEMBER_NOT_READY);
+    expect_text(&world, "cannot store");
 }
 
 Test(member_rules, only_reachable_learners_are_promoted)
@@ -366,9 +345,9 @@ Test(member_rules, without_a_target_the_most_up_to_date_is_chosen)
 
     init(&world, 4);
     add_member(&world, 5, false);
-    world.status.progress[1].match = 80;
-    world.status.progress[2].match = 95;
-    world.status.progress[3].match = 99;
+    world.ranks[2] = 80;
+    world.ranks[3] = 95;
+    world.ranks[4] = 99;
     world.down[4] = true;
     cr_assert_eq(goal(&world, MS_MEMBER_TRANSFER, 0, ""), MS_MEMBER_OK);
     cr_assert_eq(world.decision.target, 3);
@@ -384,17 +363,11 @@ Test(member_rules, pending_change_or_transfer_returns_busy)
     struct world world;
 
     init(&world, 3);
-    world.status.basic.pending_conf_index = 101;
+    world.is_busy = true;
     cr_assert_eq(goal(&world, MS_MEMBER_REMOVE, 3, ""), MS_MEMBER_BUSY);
     cr_assert_eq(goal(&world, MS_MEMBER_TRANSFER, 3, ""), MS_MEMBER_BUSY);
-    world.status.basic.pending_conf_index = 100;
+    world.is_busy = false;
     cr_assert_eq(goal(&world, MS_MEMBER_REMOVE, 3, ""), MS_MEMBER_OK);
-    world.status.conf.voters_outgoing.count = 1;
-    cr_assert_eq(goal(&world, MS_MEMBER_REMOVE, 3, ""), MS_MEMBER_BUSY);
-    init(&world, 3);
-    world.status.basic.lead_transferee = 2;
-    cr_assert_eq(goal(&world, MS_MEMBER_TRANSFER, 3, ""), MS_MEMBER_BUSY);
-    cr_assert_eq(goal(&world, MS_MEMBER_REMOVE, 3, ""), MS_MEMBER_BUSY);
 }
 
 /* ---- replacing ---- */
@@ -421,17 +394,8 @@ static struct ms_conf_member *add_successor(struct world *world, const char *url
     member.flags |= world->decision.auto_promote ? MS_CONF_AUTO_PROMOTE : 0;
     (void)snprintf(member.peer_url, sizeof(member.peer_url), "%s",
                    url[0] != '\0' ? url : world->decision.replaced->peer_url);
-    world->status.progress[world->status.progress_count++] =
-        (struct raft_progress_status){.id = member.id, .match = 100, .is_learner = true};
     world->conf.members[world->conf.member_count] = member;
     return &world->conf.members[world->conf.member_count++];
-}
-
-static bool may_retire(struct world *world, node_id id, const struct ms_conf_member *successor)
-{
-    const struct member_rules_inputs inputs = inputs_of(world);
-
-    return member_rules_may_retire(&inputs, &world->conf.members[id - 1], successor);
 }
 
 static void expect_repetition(struct world *world, node_id id, node_id successor, const char *url)
@@ -462,19 +426,12 @@ static void check_replacement(node_id voters, unsigned down, node_id id, const c
     cr_assert_eq(goal(&world, MS_MEMBER_REPLACE, id, url), MS_MEMBER_OK);
     successor = add_successor(&world, url);
     expect_repetition(&world, id, successor->id, url);
-    cr_assert_eq(may_retire(&world, id, successor), url[0] == '\0');
-
     successor->data_id = 99;
-    world.started_successor = successor->id;
     expect_repetition(&world, id, successor->id, url);
-    cr_assert_eq(may_retire(&world, id, successor), !stays);
-
     successor->flags = MS_CONF_VOTER;
     expect_repetition(&world, id, successor->id, url);
-    cr_assert(may_retire(&world, id, successor));
-    world.started_successor = 0;
-    cr_assert_eq(may_retire(&world, id, successor),
-                 url[0] == '\0' && 2 * up > voters + 1 && 2 * (up - !world.down[id]) > voters);
+    cr_assert_eq(world.facts.successor[id - 1], member_at(voters));
+    cr_assert_eq(world.facts.displaced, url[0] == '\0' ? member_at(id - 1) : 0);
 }
 
 Test(member_rules, every_replacement_keeps_the_quorum_and_can_be_repeated)
@@ -492,8 +449,8 @@ Test(member_rules, every_replacement_keeps_the_quorum_and_can_be_repeated)
 static void check_stalled(node_id voters, unsigned stalled, node_id id)
 {
     const node_id storing = voters - (node_id)__builtin_popcount(stalled);
-    const bool is_needed =
-        2 * storing > voters && 2 * (storing - (~stalled >> id & 1)) <= voters - 1;
+    const bool stores = (stalled >> id & 1) == 0;
+    const bool is_needed = (stores || 2 * storing > voters) && 2 * (storing - stores) <= voters - 1;
     const enum ms_member_code expected = is_needed ? MS_MEMBER_NOT_READY : MS_MEMBER_OK;
     struct world world;
 
@@ -503,10 +460,6 @@ static void check_stalled(node_id voters, unsigned stalled, node_id id)
     cr_assert_eq(goal(&world, MS_MEMBER_REMOVE, id, ""), MS_MEMBER_OK);
     world.allows_quorum_loss = false;
     cr_assert_eq(goal(&world, MS_MEMBER_REMOVE, id, ""), expected);
-    world.stalled = 0;
-    cr_assert_eq(goal(&world, MS_MEMBER_REPLACE, id, ""), MS_MEMBER_OK);
-    world.stalled = stalled;
-    cr_assert_eq(may_retire(&world, id, add_successor(&world, "")), !is_needed);
 }
 
 Test(member_rules, no_removal_or_replacement_leaves_too_few_voters_that_can_store)
@@ -533,38 +486,32 @@ Test(member_rules, only_stopped_voters_are_replaced_together)
     expect_text(&world, "at a time");
 }
 
-Test(member_rules, new_leader_does_not_take_a_member_for_stopped)
+Test(member_rules, name_means_neither_a_member_that_has_just_stopped_nor_a_replacement)
 {
-    struct ms_conf_member *successor;
     struct world world;
+    node_id id;
 
-    init_started(&world, 3, 1);
+    init_started(&world, 3, 2);
     world.is_new = true;
-    cr_assert_eq(goal(&world, MS_MEMBER_REPLACE_IF_NEEDED, 2, ""), MS_MEMBER_BUSY);
-    cr_assert_eq(goal(&world, MS_MEMBER_REPLACE, 2, NEW_URL), MS_MEMBER_OK);
-    successor = add_successor(&world, NEW_URL);
-    successor->data_id = 99;
-    world.started_successor = successor->id;
-    cr_assert_not(may_retire(&world, 2, successor));
+    cr_assert_eq(goal(&world, MS_MEMBER_REPLACE_IF_NEEDED, 3, ""), MS_MEMBER_BUSY);
+    world.is_new = false;
+    cr_assert_eq(goal(&world, MS_MEMBER_REPLACE_IF_NEEDED, 3, ""), MS_MEMBER_OK);
+    world.conf.members[2].id = id = world.decision.change.id;
+    cr_assert_eq(goal(&world, MS_MEMBER_REPLACE_IF_NEEDED, id, ""), MS_MEMBER_CONFLICT);
+    expect_text(&world, "may be the replacement already");
+    cr_assert_eq(goal(&world, MS_MEMBER_REPLACE_IF_NEEDED, id, NEW_URL), MS_MEMBER_OK);
+    cr_assert_eq(goal(&world, MS_MEMBER_REPLACE, id, ""), MS_MEMBER_OK);
 }
 
-Test(member_rules, read_replica_stays_until_a_learner_has_caught_up)
+Test(member_rules, successor_of_a_read_replica_is_not_promoted)
 {
-    struct ms_conf_member *successor;
     struct world world;
 
     init_started(&world, 2, 0);
     world.conf.members[1].flags = MS_CONF_LEARNER;
     cr_assert_eq(goal(&world, MS_MEMBER_REPLACE, 2, NEW_URL), MS_MEMBER_OK);
-    successor = add_successor(&world, NEW_URL);
-    cr_assert_eq(successor->flags, MS_CONF_LEARNER);
+    cr_assert_eq(add_successor(&world, NEW_URL)->flags, MS_CONF_LEARNER);
     cr_assert_eq(goal(&world, MS_MEMBER_PROMOTE, 2, ""), MS_MEMBER_CONFLICT);
-    successor->data_id = 99;
-    world.started_successor = successor->id;
-    world.round_index = 101;
-    cr_assert_not(may_retire(&world, 2, successor));
-    world.round_index = 100;
-    cr_assert(may_retire(&world, 2, successor));
 }
 
 /* Memberships store such ids, so every release must recognize them. */

@@ -39,6 +39,7 @@ struct cluster {
     bool slow_apply[CLUSTER_NODES_MAX + 1];
     /* True if messages from one node to another are dropped. Indexed by [from][to]. */
     bool blocked[CLUSTER_NODES_MAX + 1][CLUSTER_NODES_MAX + 1];
+    bool delivers_reports; /* If false, health reports are left to the test. */
     bool connected[CLUSTER_NODES_MAX + 1][CLUSTER_NODES_MAX + 1];
     struct cluster_transfer transfers[CLUSTER_TRANSFERS_MAX];
     uint64_t proposals_lost_count; /* Number of PROPOSALS_LOST messages delivered between nodes. */
@@ -301,6 +302,18 @@ static inline bool cluster_deliver_from(struct cluster *cluster, node_id from)
             cluster->proposals_lost_count += control->kind == PEERS_CONTROL_PROPOSALS_LOST ? 1 : 0;
             events->control_message(events->ctx, from, control->kind, control->data,
                                     control->len_bytes);
+        }
+    }
+    for (node_id to = 1; cluster->delivers_reports && to <= cluster->size; to++) {
+        const bool is_open = to != from && cluster_is_open(cluster, from, to);
+
+        network->activity[to] =
+            (struct peers_activity){.is_incoming_active = is_open, .is_outgoing_active = is_open};
+        network->reports[to].len_bytes = 0;
+        if (is_open && sent.reports[to].len_bytes > 0) {
+            cluster->events[to].control_message(cluster->events[to].ctx, from,
+                                                PEERS_CONTROL_HEALTH_REPORT, sent.reports[to].data,
+                                                sent.reports[to].len_bytes);
         }
     }
     for (size_t i = 0; i < sent.message_count; i++) {

@@ -3,6 +3,15 @@
  */
 #include "tests/unit/raftd/node/cluster_fixture.h"
 
+/* The leader learns from the health reports which members work. */
+static struct cluster *create(size_t size)
+{
+    struct cluster *cluster = cluster_create(size);
+
+    cluster->delivers_reports = true;
+    return cluster;
+}
+
 static size_t members_at(const struct cluster *cluster, node_id id)
 {
     return cluster_status(cluster, id).member_count;
@@ -10,7 +19,7 @@ static size_t members_at(const struct cluster *cluster, node_id id)
 
 Test(node_members, data_dirs_are_registered)
 {
-    struct cluster *cluster = cluster_create(3);
+    struct cluster *cluster = create(3);
     struct ms_conf_state conf;
 
     (void)cluster_await_leader(cluster);
@@ -29,7 +38,7 @@ Test(node_members, data_dirs_are_registered)
 
 Test(node_members, new_member_gets_the_whole_log_and_votes)
 {
-    struct cluster *cluster = cluster_create(3);
+    struct cluster *cluster = create(3);
     uint64_t op;
 
     (void)cluster_await_leader(cluster);
@@ -58,7 +67,7 @@ Test(node_members, new_member_gets_the_whole_log_and_votes)
  */
 Test(node_members, new_leader_waits_for_contact_with_members)
 {
-    struct cluster *cluster = cluster_create(3);
+    struct cluster *cluster = create(3);
     const struct world *leader;
 
     cluster_isolate(cluster, 3, true);
@@ -78,7 +87,7 @@ Test(node_members, new_leader_waits_for_contact_with_members)
  */
 Test(node_members, new_member_reads_as_soon_as_it_has_the_log)
 {
-    struct cluster *cluster = cluster_create(3);
+    struct cluster *cluster = create(3);
 
     (void)cluster_await_leader(cluster);
     cluster_tick(cluster, 5);
@@ -97,7 +106,7 @@ Test(node_members, new_member_reads_as_soon_as_it_has_the_log)
  */
 Test(node_members, second_voter_is_learner_until_caught_up)
 {
-    struct cluster *cluster = cluster_create(1);
+    struct cluster *cluster = create(1);
     uint64_t op;
 
     (void)cluster_await_leader(cluster);
@@ -123,7 +132,7 @@ Test(node_members, second_voter_is_learner_until_caught_up)
  */
 Test(node_members, stalled_learner_is_not_promoted)
 {
-    struct cluster *cluster = cluster_create(1);
+    struct cluster *cluster = create(1);
     struct world *voter = cluster->worlds[1];
 
     (void)cluster_await_leader(cluster);
@@ -138,9 +147,9 @@ Test(node_members, stalled_learner_is_not_promoted)
     cluster_tick(cluster, 1);
     cluster_request_change(cluster, 1, MS_MEMBER_PROMOTE, 2);
     cluster_tick(cluster, 110);
-    cr_assert_eq(voter->admin_responses, 2, "the deadline has passed");
-    cr_assert_eq(voter->admin_response.header.code, MS_MEMBER_BUSY);
-    cr_assert_not_null(strstr(voter->admin_response.text, "has not caught up"));
+    cr_assert_eq(voter->admin_responses, 2);
+    cr_assert_eq(voter->admin_response.header.code, MS_MEMBER_NOT_READY);
+    cr_assert_not_null(strstr(voter->admin_response.text, "cannot store"));
     cluster->stalled[2] = false;
     cluster_tick(cluster, 10);
     cr_assert_eq(cluster_change(cluster, 1, MS_MEMBER_PROMOTE, 2), MS_MEMBER_OK);
@@ -149,7 +158,7 @@ Test(node_members, stalled_learner_is_not_promoted)
 
 Test(node_members, stalled_learner_in_idle_cluster_is_not_promoted)
 {
-    struct cluster *cluster = cluster_create(1);
+    struct cluster *cluster = create(1);
     raft_index last;
 
     (void)cluster_await_leader(cluster);
@@ -158,7 +167,7 @@ Test(node_members, stalled_learner_in_idle_cluster_is_not_promoted)
     cluster_tick(cluster, 20);
     last = cluster_status(cluster, 1).last_index;
     cluster->stalled[2] = true;
-    cr_assert_eq(cluster_change(cluster, 1, MS_MEMBER_PROMOTE, 2), MS_MEMBER_BUSY);
+    cr_assert_eq(cluster_change(cluster, 1, MS_MEMBER_PROMOTE, 2), MS_MEMBER_NOT_READY);
     cr_assert_eq(cluster_status(cluster, 1).last_index, last + 1,
                  "one empty entry must suffice for all catch-up rounds");
     cluster->stalled[2] = false;
@@ -174,7 +183,7 @@ Test(node_members, stalled_learner_in_idle_cluster_is_not_promoted)
  */
 Test(node_members, learner_gets_entries_from_before_leader_restart)
 {
-    struct cluster *cluster = cluster_create(1);
+    struct cluster *cluster = create(1);
 
     (void)cluster_await_leader(cluster);
     (void)cluster_propose(cluster, 1);
@@ -208,7 +217,7 @@ Test(node_members, learner_gets_entries_from_before_leader_restart)
  */
 Test(node_members, replacement_for_initial_member_does_not_elect_itself)
 {
-    struct cluster *cluster = cluster_create(1);
+    struct cluster *cluster = create(1);
     struct world *world = cluster->worlds[1];
 
     (void)cluster_await_leader(cluster);
@@ -231,7 +240,7 @@ Test(node_members, replacement_for_initial_member_does_not_elect_itself)
 /* The existing snapshot predates the new member, so the leader must create a new snapshot. */
 Test(node_members, new_member_gets_snapshot_that_includes_it)
 {
-    struct cluster *cluster = cluster_create(3);
+    struct cluster *cluster = create(3);
     raft_index before;
 
     (void)cluster_await_leader(cluster);
@@ -265,7 +274,7 @@ Test(node_members, new_member_gets_snapshot_that_includes_it)
 
 Test(node_members, removed_follower_exits)
 {
-    struct cluster *cluster = cluster_create(3);
+    struct cluster *cluster = create(3);
 
     (void)cluster_await_leader(cluster);
     cr_assert_eq(cluster_change(cluster, 1, MS_MEMBER_REMOVE, 3), MS_MEMBER_OK);
@@ -282,7 +291,7 @@ Test(node_members, removed_follower_exits)
  */
 Test(node_members, removed_follower_rejects_proposals)
 {
-    struct cluster *cluster = cluster_create(3);
+    struct cluster *cluster = create(3);
     struct ms_ipc_message message;
     uint64_t op;
 
@@ -306,7 +315,7 @@ Test(node_members, removed_follower_rejects_proposals)
 
 Test(node_members, leader_transfers_leadership_before_removal)
 {
-    struct cluster *cluster = cluster_create(3);
+    struct cluster *cluster = create(3);
     node_id leader;
 
     cr_assert_eq(cluster_await_leader(cluster), 1);
@@ -323,7 +332,7 @@ Test(node_members, leader_transfers_leadership_before_removal)
 
 Test(node_members, two_node_cluster_shrinks_to_one)
 {
-    struct cluster *cluster = cluster_create(2);
+    struct cluster *cluster = create(2);
     uint64_t op;
 
     cr_assert_eq(cluster_await_leader(cluster), 1);
@@ -340,7 +349,7 @@ Test(node_members, two_node_cluster_shrinks_to_one)
 
 Test(node_members, last_voter_learns_committed_removal_from_removed_node)
 {
-    struct cluster *cluster = cluster_create(2);
+    struct cluster *cluster = create(2);
 
     cr_assert_eq(cluster_await_leader(cluster), 1);
     cluster_tick(cluster, 15);
@@ -363,15 +372,20 @@ Test(node_members, last_voter_learns_committed_removal_from_removed_node)
     cr_assert_eq(cluster_leader(cluster), 0);
 
     cluster->worlds[2]->config.join = 1;
+    cluster->worlds[2]->config.join_index = 1; /* The supervisor has recorded the removal. */
+    cluster->worlds[2]->removed_calls = 0;
     cluster_start_node(cluster, 2);
     cr_assert_eq(cluster_await_leader(cluster), 1);
     cr_assert_eq(members_at(cluster, 1), 1);
+    cr_assert_eq(cluster->worlds[2]->removed_calls, 0);
+    cluster_tick(cluster, 110);
+    cr_assert_eq(cluster->worlds[2]->removed_calls, 1);
     cluster_destroy(cluster);
 }
 
 Test(node_members, data_dir_of_a_removed_member_is_rejected_at_the_next_start)
 {
-    struct cluster *cluster = cluster_create(3);
+    struct cluster *cluster = create(3);
     struct world *world;
 
     (void)cluster_await_leader(cluster);
@@ -390,7 +404,7 @@ Test(node_members, data_dir_of_a_removed_member_is_rejected_at_the_next_start)
 /* If raftd crashes while a removed node shuts down, the next raftd completes the shutdown. */
 Test(node_members, removed_member_exits_gracefully_after_raftd_crash)
 {
-    struct cluster *cluster = cluster_create(3);
+    struct cluster *cluster = create(3);
 
     (void)cluster_await_leader(cluster);
     cr_assert_eq(cluster_change(cluster, 1, MS_MEMBER_REMOVE, 3), MS_MEMBER_OK);
@@ -409,7 +423,7 @@ Test(node_members, removed_member_exits_gracefully_after_raftd_crash)
  */
 Test(node_members, removed_joiner_exits_gracefully_after_raftd_crash)
 {
-    struct cluster *cluster = cluster_create(3);
+    struct cluster *cluster = create(3);
 
     (void)cluster_await_leader(cluster);
     cluster_tick(cluster, 5);
@@ -433,7 +447,7 @@ Test(node_members, removed_joiner_exits_gracefully_after_raftd_crash)
  */
 Test(node_members, member_learns_of_removal_after_raftd_crash)
 {
-    struct cluster *cluster = cluster_create(3);
+    struct cluster *cluster = create(3);
 
     (void)cluster_await_leader(cluster);
     cluster_tick(cluster, 5);
@@ -456,7 +470,7 @@ Test(node_members, member_learns_of_removal_after_raftd_crash)
  */
 Test(node_members, lagging_member_follows_leader_outside_its_membership)
 {
-    struct cluster *cluster = cluster_create(2);
+    struct cluster *cluster = create(2);
 
     (void)cluster_await_leader(cluster);
     cluster_tick(cluster, 3);
@@ -494,7 +508,7 @@ Test(node_members, lagging_member_follows_leader_outside_its_membership)
  */
 Test(node_members, removed_member_waits_for_removal_to_be_applied)
 {
-    struct cluster *cluster = cluster_create(3);
+    struct cluster *cluster = create(3);
 
     (void)cluster_await_leader(cluster);
     cluster_tick(cluster, 5);
@@ -522,7 +536,7 @@ Test(node_members, readded_member_ignores_removal_of_predecessor)
     bool triggered;
 
     do {
-        struct cluster *cluster = cluster_create(3);
+        struct cluster *cluster = create(3);
 
         (void)cluster_await_leader(cluster);
         cluster_tick(cluster, 5);
