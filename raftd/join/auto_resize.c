@@ -15,17 +15,6 @@ struct auto_resize {
     bool is_done;
 };
 
-static void on_deadline(uv_timer_t *timer)
-{
-    uv_stop(timer->loop);
-}
-
-static void extend_deadline(struct auto_resize *resize)
-{
-    (void)uv_timer_start(&resize->transport.timer, on_deadline, resize->config->request_timeout_ms,
-                         0);
-}
-
 static void fill_request(void *ctx, struct auto_request *out)
 {
     const struct auto_resize *resize = ctx;
@@ -58,7 +47,7 @@ static void on_response(void *ctx, node_id from, const struct auto_response *res
     }
     if (response->index > resize->index) {
         resize->index = response->index;
-        extend_deadline(resize);
+        lookup_transport_set_deadline(&resize->transport, resize->config->request_timeout_ms);
     }
     if (strcmp(response->text, resize->reason) != 0) {
         memcpy(resize->reason, response->text, sizeof(resize->reason));
@@ -74,7 +63,7 @@ int auto_resize_run(const struct ms_config *config, int bundle_fd, struct ms_err
     const char *reason = resize.reason;
 
     MS_TRY(lookup_transport_init(&resize.transport, config, &events, bundle_fd, err));
-    extend_deadline(&resize);
+    lookup_transport_set_deadline(&resize.transport, config->request_timeout_ms);
     (void)uv_run(&resize.transport.loop, UV_RUN_DEFAULT);
     lookup_transport_fini(&resize.transport);
     if (resize.is_done) {
