@@ -34,7 +34,8 @@ def command(options, seed, dropped):
             words += ["--" + name, getattr(options, name)]
     words += ["--", "/dev/shm/bin/scenario", f"--seed={seed}", f"--rounds={options.rounds}",
               "--drop=" + ",".join(dropped)]
-    return words + ([f"--kinds={options.kinds}"] if options.kinds else []) + ["--failover"] * options.failover
+    words += [f"--{name}={getattr(options, name)}" for name in ("kinds", "membership") if getattr(options, name)]
+    return words + ["--failover"] * options.failover
 
 
 class Run:
@@ -70,7 +71,7 @@ class Run:
         """Prints the failure, and saves the time line."""
         log = os.path.join(self.options.logs, f"{self.seed}.log")
         flags = {"rounds": self.options.rounds, "kinds": self.options.kinds, "old": self.options.old,
-                 "program": self.options.program, "drop": ",".join(self.dropped)}
+                 "membership": self.options.membership, "program": self.options.program, "drop": ",".join(self.dropped)}
         replay = shlex.join(["--replay"] + ["--failover"] * self.options.failover +
                             [f"--{name}={value}" for name, value in flags.items() if value])
         print(f"seed {self.seed} FAILED at {self.simulated_s:.1f} s: {self.failure}\n"
@@ -210,6 +211,8 @@ def parse_options():
     parser.add_argument("--kinds", help="draw only these comma-separated kinds of steps; `?` lists them")
     parser.add_argument("--drop", type=lambda text: text.split(","), default=[],
                         help="leave out the steps with these comma-separated numbers or kinds")
+    parser.add_argument("--membership", choices=["ids", "names", "flag", "file"],
+                        help="use --id, --name, or --auto-membership with the list in a flag or in a file")
     parser.add_argument("--failover", action="store_true",
                         help="time each failure of a leader, instead of taking random steps")
     parser.add_argument("--old", metavar="PROGRAM", help="the previous release, from which some seeds upgrade")

@@ -10,6 +10,7 @@
 #include "tests/simulator/scenario/machine.h"
 #include "tests/simulator/scenario/monitor.h"
 #include "tests/simulator/scenario/rest.h"
+#include "tests/simulator/scenario/roster.h"
 #include "tests/simulator/scenario/rpc.h"
 #include "tests/simulator/scenario/task.h"
 
@@ -196,6 +197,7 @@ void checks_at_rest(void)
     const unsigned voters = machine_hosts(ROLE_VOTER);
     const int first = __builtin_ctz(voters);
 
+    check_that(roster_equals(roster_get(), voters), "the voters differ from the declared ones");
     check_all_leases_expire();
     check_keys();
     TASK_AWAIT(state_of(first).alarms == 0, CONFIG_RECOVERY_MS, "an alarm remains");

@@ -1,5 +1,7 @@
 #include "tests/simulator/scenario/config.h"
 
+#include <string.h>
+
 #include "tests/simulator/scenario/task.h"
 #include "tests/support/files.h"
 
@@ -50,12 +52,30 @@ static void draw_options(uint64_t *random)
     (void)fclose(out);
 }
 
-void config_draw(uint64_t random)
+static void draw_membership(const char *wanted, uint64_t *random)
+{
+    static const char *const names[] = {[CONFIG_BY_IDS] = "ids",
+                                        [CONFIG_BY_NAMES] = "names",
+                                        [CONFIG_BY_FLAG] = "flag",
+                                        [CONFIG_BY_FILE] = "file"};
+
+    config.membership =
+        ONE_OF_NUMBERS(random, CONFIG_BY_IDS, CONFIG_BY_IDS, CONFIG_BY_NAMES, CONFIG_BY_NAMES,
+                       CONFIG_BY_FLAG, CONFIG_BY_FILE, CONFIG_BY_FILE, CONFIG_BY_FILE);
+    for (unsigned i = 0; wanted != NULL && strcmp(names[config.membership], wanted) != 0; i++) {
+        check_that(i < COUNT_OF(names), "no such membership: %s", wanted);
+        config.membership = i;
+    }
+    config.is_automatic = config.membership >= CONFIG_BY_FLAG;
+    task_note("config: membership=%s", names[config.membership]);
+}
+
+void config_draw(const char *membership, uint64_t random)
 {
     config.nodes = (int)ONE_OF_NUMBERS(&random, 1, 3, 3, 3, 3, 3, 3, 5);
     config.has_auth = task_one_in(&random, 3);
     config.has_zones = task_one_in(&random, 4);
-    config.is_automatic = task_one_in(&random, 6);
+    draw_membership(membership, &random);
     config.checks_state_often = task_one_in(&random, 3);
     config.has_scheduled_backups = task_one_in(&random, 6);
     config.starts_old = task_one_in(&random, 6) && files_exist(CONFIG_OLD_PROGRAM);

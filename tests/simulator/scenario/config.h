@@ -42,8 +42,17 @@ enum {
     CONFIG_RECOVERY_MS = 15000
 };
 
+/* How the nodes learn who the members are. */
+enum config_membership {
+    CONFIG_BY_IDS,   /* --id and --cluster */
+    CONFIG_BY_NAMES, /* --name and --initial-cluster */
+    CONFIG_BY_FLAG,  /* --auto-membership, with the list on the command line */
+    CONFIG_BY_FILE   /* --auto-membership, with a list file */
+};
+
 struct config {
     int nodes; /* The number of initial members. */
+    enum config_membership membership;
     bool has_auth;
     bool has_scheduled_backups;
     bool has_zones;
@@ -63,7 +72,7 @@ struct config {
 /* It does not change after config_draw(). */
 extern struct config config;
 
-/* Draws the configuration and prints it. */
-void config_draw(uint64_t random);
+/* Draws the configuration and prints it. `membership` is the value of --membership, or NULL. */
+void config_draw(const char *membership, uint64_t random);
 
 #endif

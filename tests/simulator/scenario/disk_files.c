@@ -9,8 +9,8 @@
 #include <sys/stat.h>
 
 #include "tests/simulator/scenario/machine.h"
+#include "tests/simulator/scenario/membership.h"
 #include "tests/simulator/scenario/monitor.h"
-#include "tests/simulator/scenario/procedures.h"
 #include "tests/simulator/scenario/rpc.h"
 #include "tests/simulator/scenario/task.h"
 #include "tests/support/files.h"
@@ -117,6 +117,11 @@ bool disk_files_may_lose(int host)
            __builtin_popcount(corrupted_hosts) < (voters - 1) / 2;
 }
 
+bool disk_files_may_keep_only(unsigned hosts)
+{
+    return 2 * __builtin_popcount(corrupted_hosts & hosts) <= __builtin_popcount(hosts);
+}
+
 static void begin_corruption(const struct step *step)
 {
     corrupted_hosts |= step->hosts;
@@ -198,7 +203,7 @@ bool disk_files_diverge(struct step *step)
         if (monitor_count(MONITOR_DISPUTE) > disputes &&
             monitor_count(MONITOR_INSTALLED) > copies) {
             task_note("count: 1 ties that the operator breaks");
-            procedure_replace_disk(step);
+            membership_replace_volume(step);
             break;
         }
         task_sleep_ms(RPC_RETRY_MS);
@@ -215,9 +220,9 @@ bool disk_files_was_diverged(uint64_t since_ms)
     return diverged_until_ms > since_ms;
 }
 
-void disk_files_set_lost(int host, bool is_lost)
+void disk_files_set_lost(unsigned hosts, bool is_lost)
 {
-    unrepaired_hosts = (unrepaired_hosts & ~HOST_BIT(host)) | (is_lost ? HOST_BIT(host) : 0);
+    unrepaired_hosts = (unrepaired_hosts & ~hosts) | (is_lost ? hosts : 0);
 }
 
 unsigned disk_files_unrepaired(void)
@@ -233,7 +238,7 @@ bool disk_files_clone(struct step *step)
     struct client client;
 
     /* The copy of a sole voter is a working cluster. */
-    if (config.nodes == 1) {
+    if (machine_hosts(ROLE_VOTER) == step->hosts) {
         return false;
     }
     machine_hold(step->host, hold);

@@ -16,6 +16,9 @@ bool disk_files_corrupt(struct step *step);
  */
 bool disk_files_may_lose(int host);
 
+/* Returns true if these voters have enough intact data to be the only ones. */
+bool disk_files_may_keep_only(unsigned hosts);
+
 /*
  * Changes a value in the memory of a follower, and waits until the follower has repaired itself.
  * Replaces the follower if another voter's snapshot leaves no clear majority.
@@ -25,8 +28,8 @@ bool disk_files_diverge(struct step *step);
 /* Returns true if a member could serve that value at some time after since_ms (task_now_ms()). */
 bool disk_files_was_diverged(uint64_t since_ms);
 
-/* Notes that a member has lost its whole disk, or that it has been replaced since. */
-void disk_files_set_lost(int host, bool is_lost);
+/* Notes that members have lost their disks or are being taken away, or that this is over. */
+void disk_files_set_lost(unsigned hosts, bool is_lost);
 
 /* Returns the set of hosts that have not served since their corruption or loss. */
 unsigned disk_files_unrepaired(void);

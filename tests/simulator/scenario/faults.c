@@ -12,10 +12,12 @@
 #include "tests/simulator/scenario/disk_files.h"
 #include "tests/simulator/scenario/load.h"
 #include "tests/simulator/scenario/machine.h"
+#include "tests/simulator/scenario/membership.h"
 #include "tests/simulator/scenario/monitor.h"
 #include "tests/simulator/scenario/procedures.h"
 #include "tests/simulator/scenario/rest.h"
 #include "tests/simulator/scenario/retention.h"
+#include "tests/simulator/scenario/rpc.h"
 #include "tests/simulator/scenario/task.h"
 
 /* All hosts except that of the clients. */
@@ -271,6 +273,36 @@ static bool fill_disk(struct step *step)
     return set(step, SIM_DISK_FULL, ONE_OF_NUMBERS(&step->random, 1, 100000, 10000000));
 }
 
+/* Writes or clears more data than the smallest --memory-limit holds. */
+static void set_ballast(bool is_present)
+{
+    static const uint8_t value[550000];
+    static const char *const keys[] = {"/ballast/1", "/ballast/2"};
+    struct client client;
+
+    rpc_init(&client, machine_hosts(ROLE_VOTER), "tester");
+    for (size_t i = 0; i < COUNT_OF(keys); i++) {
+        (void)rpc_call(&client, V3_CALL_PUT,
+                       &(struct v3_put_request){.key = ms_bytes_of_text(keys[i]),
+                                                .value = {value, is_present ? sizeof(value) : 0}});
+    }
+    client_fini(&client);
+}
+
+/* A new machine that is too small for the data can store the log, but cannot apply it. */
+static bool use_small_machine(struct step *step)
+{
+    struct machine *machine = &machines[step->host];
+
+    machine->backends = "--storage memory --raft-log wal --memory-limit 1M";
+    set_ballast(true);
+    step_wait(step);
+    machine->backends = "--storage memory --raft-log wal";
+    machine_restart(step->hosts, HOLD_KILLED);
+    set_ballast(false);
+    return true;
+}
+
 /* Selects all files, or those of the state, those of the log, or one of the small ones. */
 static int64_t choose_name_part(struct step *step)
 {
@@ -335,6 +367,8 @@ static bool step_clock(struct step *step)
 enum {
     OUTAGE = STEP_LASTS | STEP_SPREADS | STEP_AIMS,
     MAINTENANCE = STEP_PROCEDURE | STEP_EXCLUSIVE,
+    STEADY_OUTAGE = OUTAGE | STEP_STEADY,
+    RECONFIGURES = MAINTENANCE | STEP_CHANGES_MEMBERS,
     DISRUPTS = SYMPTOM_ELECTION | SYMPTOM_LOST_LEASE,
     HALTS = DISRUPTS | SYMPTOM_UNHEALTHY,
     RESTARTS = HALTS | SYMPTOM_DEATH,
@@ -346,20 +380,21 @@ const struct step_kind fault_kinds[] = {
     {"kill-worker", kill_worker, 4, STEP_AIMS, RESTARTS},
     {"pause-worker", pause_worker, 2, STEP_AIMS, RESTARTS},
     {"pause-storaged", pause_storaged, 3, STEP_AIMS, RESTARTS & ~SYMPTOM_LOST_LEASE},
-    {"stop", stop_node, 2, OUTAGE, HALTS},
-    {"kill", kill_node, 2, OUTAGE, HALTS},
-    {"pause", pause_node, 2, OUTAGE, HALTS},
-    {"power", cut_power, 4, OUTAGE, HALTS},
-    {"partition", partition, 3, OUTAGE, DISRUPTS},
-    {"cut-outgoing", cut_outgoing, 2, STEP_LASTS, DISRUPTS},
-    {"cut-incoming", cut_incoming, 2, STEP_LASTS, DISRUPTS},
-    {"cut-link", cut_link, 2, STEP_LASTS, DISRUPTS},
+    {"stop", stop_node, 2, STEADY_OUTAGE, HALTS},
+    {"kill", kill_node, 2, STEADY_OUTAGE, HALTS},
+    {"pause", pause_node, 2, STEADY_OUTAGE, HALTS},
+    {"power", cut_power, 4, STEADY_OUTAGE, HALTS},
+    {"partition", partition, 3, STEADY_OUTAGE, DISRUPTS},
+    {"cut-outgoing", cut_outgoing, 2, STEP_LASTS | STEP_STEADY, DISRUPTS},
+    {"cut-incoming", cut_incoming, 2, STEP_LASTS | STEP_STEADY, DISRUPTS},
+    {"cut-link", cut_link, 2, STEP_LASTS | STEP_STEADY, DISRUPTS},
     {"loss", lose_packets, 2, 0, DISRUPTS},
     {"delay", delay_packets, 2, 0, DISRUPTS},
     {"reset", reset_connections, 2, STEP_AIMS, 0},
     {"slow-disk", slow_disk, 2, OUTAGE, 0},
     {"stalled-disk", stall_disk, 2, OUTAGE, RESTARTS},
-    {"full-disk", fill_disk, 2, OUTAGE, EXITS},
+    {"full-disk", fill_disk, 2, STEADY_OUTAGE, EXITS},
+    {"small-machine", use_small_machine, 0, STEP_STEADY | STEP_ONLY_SPARE, EXITS},
     {"read-errors", fail_reads, 4, OUTAGE, EXITS | SYMPTOM_CORRUPTION},
     {"write-errors", fail_writes, 2, OUTAGE, EXITS},
     {"clock-drift", drift_clock, 1, STEP_LASTS, 0},
@@ -367,9 +402,14 @@ const struct step_kind fault_kinds[] = {
     {"corrupt", disk_files_corrupt, 3, MAINTENANCE, HALTS},
     {"diverge", disk_files_diverge, 2, MAINTENANCE, HALTS},
     {"clone", disk_files_clone, 2, MAINTENANCE, HALTS},
-    {"add", procedure_add, 3, MAINTENANCE, 0},
-    {"remove", procedure_remove, 2, MAINTENANCE, HALTS},
-    {"replace", procedure_replace, 4, MAINTENANCE, HALTS},
+    {"add", membership_add, 2, RECONFIGURES, 0},
+    {"remove", membership_remove, 1, RECONFIGURES, 0},
+    {"replace", membership_remove_and_add, 2, RECONFIGURES, 0},
+    {"member-replace", membership_replace, 2, RECONFIGURES, HALTS},
+    {"lose-volume", membership_lose_volume, 2, RECONFIGURES, HALTS},
+    {"readdress", membership_readdress, 2, RECONFIGURES | STEP_ONLY_MANUAL | STEP_SPREADS, HALTS},
+    {"resize", membership_resize, 4, RECONFIGURES | STEP_ONLY_AUTOMATIC, 0},
+    {"drain", membership_drain, 2, RECONFIGURES | STEP_ONLY_LIST_FILE, HALTS},
     {"transfer", procedure_transfer, 2, STEP_PROCEDURE | STEP_ROAMS, SYMPTOM_ELECTION},
     {"transfers", procedure_keep_transferring, 1, MAINTENANCE | STEP_ROAMS, SYMPTOM_ELECTION},
     {"priority", procedure_set_priority, 1, STEP_PROCEDURE, 0},

@@ -3,10 +3,13 @@
 #include <signal.h>
 #include <stdarg.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
+#include "tests/simulator/scenario/lists.h"
 #include "tests/simulator/scenario/monitor.h"
 #include "tests/simulator/scenario/process.h"
+#include "tests/simulator/scenario/step.h"
 #include "tests/simulator/scenario/task.h"
 #include "tests/support/files.h"
 
@@ -63,6 +66,11 @@ struct urls machine_urls(unsigned hosts, int port)
     return urls;
 }
 
+struct urls machine_peer_url(int host)
+{
+    return machine_urls(HOST_BIT(host), machines[host].peer_port);
+}
+
 struct urls machine_named_urls(unsigned hosts)
 {
     struct urls urls = {""};
@@ -70,10 +78,45 @@ struct urls machine_named_urls(unsigned hosts)
     FOR_EACH_HOST(host, hosts) {
         const size_t used = strlen(urls.text);
 
-        files_path(urls.text + used, sizeof(urls.text) - used, "%shost%d=%s", used > 0 ? "," : "",
-                   host, machine_urls(HOST_BIT(host), CONFIG_PEER_PORT).text);
+        files_path(urls.text + used, sizeof(urls.text) - used, "%sdb%d=%s", used > 0 ? "," : "",
+                   machines[host].name, machine_peer_url(host).text);
     }
     return urls;
+}
+
+/* Returns the value of --cluster, with the node's own URL at the position of its id, or last. */
+static struct urls numbered_urls(int own_host, unsigned hosts)
+{
+    const uint64_t position = MIN(machines[own_host].id, (uint64_t)__builtin_popcount(hosts));
+    unsigned others = hosts & ~HOST_BIT(own_host);
+    struct urls urls = {""};
+
+    for (uint64_t i = 1; i <= position || others != 0; i++) {
+        const int host = i == position ? own_host : __builtin_ctz(others);
+        const size_t used = strlen(urls.text);
+
+        files_path(urls.text + used, sizeof(urls.text) - used, "%s%s", used > 0 ? "," : "",
+                   machine_peer_url(host).text);
+        others &= ~HOST_BIT(host);
+    }
+    return urls;
+}
+
+unsigned machine_old(unsigned hosts)
+{
+    FOR_EACH_HOST(host, hosts) {
+        hosts &= machines[host].is_old ? ~0u : ~HOST_BIT(host);
+    }
+    return hosts;
+}
+
+bool machine_is_up(int host)
+{
+    const int *holds = services[host].holds;
+
+    return machines[host].pid != 0 &&
+           holds[HOLD_KILLED] + holds[HOLD_PAUSED] + holds[HOLD_OFF] == 0 &&
+           (holds[HOLD_STOPPED] == 0 || machines[host].drained_ms != 0);
 }
 
 static bool may_start(int host)
@@ -109,7 +152,7 @@ static void start_node(int host)
                                              : "",
                                  machine->config_file, machine->dir, machine->memory_dir,
                                  machine_urls(HOST_BIT(host), CONFIG_CLIENT_PORT).text,
-                                 machine_urls(HOST_BIT(host), CONFIG_PEER_PORT).text);
+                                 machine_peer_url(host).text);
 }
 
 static void *manage(void *ctx)
@@ -128,8 +171,10 @@ static void *manage(void *ctx)
         (void)pthread_mutex_unlock(&lock);
         status = process_wait(machine->pid);
         machine->pid = 0;
+        machine->drained_ms = 0;
         task_note("the node on host %d ended with status %d", host, status);
         if (!services[host].was_stopped) {
+            machine->exits++;
             task_sleep_ms(RESTART_DELAY_MS);
             if (status != EXIT_CRASH_LOOP || monitor_deaths(host) <= RESTART_INTENSITY) {
                 monitor_report(host, SYMPTOM_EXIT, "the node ended by itself");
@@ -151,6 +196,35 @@ void machine_install(int host, enum role role, const char *format, ...)
     va_end(arguments);
     machine->role = role;
     (void)pthread_cond_broadcast(&services[host].changed);
+}
+
+void machine_configure(int host, enum role role, unsigned listed)
+{
+    const struct machine *machine = &machines[host];
+    /* Without --join, an id must be a position in --cluster. */
+    const bool is_beyond_list =
+        config.membership == CONFIG_BY_IDS && machine->id > (uint64_t)__builtin_popcount(listed);
+    const char *join = machine->joins || is_beyond_list ? "--join" : "";
+
+    switch (config.membership) {
+    case CONFIG_BY_IDS:
+        machine_install(host, role, "--id %" PRIu64 " %s --cluster %s", machine->id, join,
+                        numbered_urls(host, listed).text);
+        break;
+    case CONFIG_BY_NAMES:
+    case CONFIG_BY_FLAG:
+        machine_install(host, role, "%s --name db%d %s --initial-cluster %s",
+                        config.is_automatic ? "--auto-membership" : "", machine->name, join,
+                        machine_named_urls(listed).text);
+        break;
+    case CONFIG_BY_FILE:
+        lists_deliver(host);
+        machine_install(host, role,
+                        "--auto-membership --name db%d %s --initial-cluster %s "
+                        "--advertise-peer-urls %s",
+                        machine->name, join, machine->list_file, machine_peer_url(host).text);
+        break;
+    }
 }
 
 void machine_await_start(int host, unsigned starts, uint64_t limit_ms)
@@ -177,9 +251,13 @@ void machine_erase(int host)
 void machine_hold(int host, enum hold hold)
 {
     struct service *service = &services[host];
+    const bool is_drain = hold == HOLD_STOPPED && config.membership == CONFIG_BY_FILE;
     bool was_stopped;
 
     (void)pthread_mutex_lock(&lock);
+    if (!is_drain && host <= HOST_LAST_MEMBER) {
+        step_note_fault(true);
+    }
     was_stopped = service->was_stopped;
     service->was_stopped |= hold != HOLD_PAUSED;
     if (service->holds[hold]++ == 0) {
@@ -188,6 +266,7 @@ void machine_hold(int host, enum hold hold)
         } else if (hold != HOLD_STOPPED) {
             sim_control(hold == HOLD_OFF ? SIM_POWER_OFF : SIM_KILL_HOST, host, 0, 0);
         } else if (machines[host].pid != 0 && !was_stopped) {
+            machines[host].drained_ms = is_drain ? task_now_ms() : 0;
             (void)kill(machines[host].pid, SIGTERM); /* A second one would kill the workers. */
         }
     }
@@ -204,6 +283,12 @@ void machine_release(int host, enum hold hold)
     }
     if (--services[host].holds[hold] == 0 && (hold == HOLD_PAUSED || hold == HOLD_OFF)) {
         sim_control(hold == HOLD_OFF ? SIM_POWER_ON : SIM_PAUSE_HOST, host, 0, 0);
+    } else if (services[host].holds[HOLD_STOPPED] == 0 && machines[host].drained_ms != 0) {
+        step_note_fault(true);
+        sim_control(SIM_KILL_HOST, host, 0, 0);
+    }
+    if (host <= HOST_LAST_MEMBER) {
+        step_note_fault(false);
     }
     (void)pthread_mutex_unlock(&lock);
     (void)pthread_cond_broadcast(&services[host].changed);
@@ -232,21 +317,19 @@ void machine_start_cluster(void)
 
         machine->role = ROLE_UNUSED;
         machine->backends = config.backends[host];
+        machine->id = (uint64_t)host;
+        machine->name = host;
+        machine->peer_port = CONFIG_PEER_PORT;
+        files_path(machine->list_file, sizeof(machine->list_file), SIM_ROOT "/%d.list", host);
         files_path(machine->dir, sizeof(machine->dir), SIM_ROOT "/disk%d/node", host);
         files_path(machine->memory_dir, sizeof(machine->memory_dir), SIM_ROOT "/memory%d", host);
         files_path(machine->config_file, sizeof(machine->config_file), SIM_ROOT "/%d.ini", host);
         files_write(machine->config_file, "\n", 1);
         (void)task_start(manage, machine);
     }
+    lists_declare(initial, NULL);
     FOR_EACH_HOST(host, initial) {
         machines[host].is_old = config.starts_old && (config.new_hosts & HOST_BIT(host)) == 0;
-        if (config.is_automatic) {
-            machine_install(host, ROLE_VOTER,
-                            "--auto-membership --name host%d --initial-cluster %s", host,
-                            machine_named_urls(initial).text);
-        } else {
-            machine_install(host, ROLE_VOTER, "--id %d --cluster %s", host,
-                            machine_urls(initial, CONFIG_PEER_PORT).text);
-        }
+        machine_configure(host, ROLE_VOTER, initial);
     }
 }

@@ -20,7 +20,8 @@ enum role {
 
 /* The ways to hold a machine down. */
 enum hold {
-    HOLD_STOPPED, /* with SIGTERM */
+    HOLD_STOPPED, /* with SIGTERM. With a list file, this is a drain, whose release sends SIGKILL.
+                   */
     HOLD_KILLED,
     HOLD_PAUSED,
     HOLD_OFF,
@@ -32,11 +33,18 @@ struct machine {
     bool is_old; /* It runs CONFIG_OLD_PROGRAM. A change takes effect at the next start. */
     pid_t pid;   /* The supervisor, or 0. */
     unsigned starts;
+    unsigned exits;      /* How often the node has ended by itself. */
+    uint64_t drained_ms; /* When its present drain began (task_now_ms()), or 0. */
+    int peer_port;
+    uint64_t id; /* The values of --id, --name (as a number) and --join, for machine_configure(). */
+    int name;
+    bool joins;
     uint64_t start_revision; /* The value of machine_newest_revision at the last start. */
     const char *backends;    /* The options that select its engine and its log store. */
     char dir[32];            /* The data directory. */
     char memory_dir[32];
     char config_file[32];
+    char list_file[32];
     char cluster_options[320];
 };
 
@@ -65,6 +73,18 @@ struct urls machine_urls(unsigned hosts, int port);
  */
 __attribute__((format(printf, 3, 4))) void machine_install(int host, enum role role,
                                                            const char *format, ...);
+
+/* Installs or changes the options of a member, which name the hosts in `listed`. */
+void machine_configure(int host, enum role role, unsigned listed);
+
+/* Returns the peer URL of a host. */
+struct urls machine_peer_url(int host);
+
+/* Returns the hosts of a set whose nodes run CONFIG_OLD_PROGRAM. */
+unsigned machine_old(unsigned hosts);
+
+/* Returns true if the node runs, and nothing but a drain holds its machine. */
+bool machine_is_up(int host);
 
 /* Returns a set of hosts as the value of --initial-cluster. */
 struct urls machine_named_urls(unsigned hosts);

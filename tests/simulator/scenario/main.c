@@ -9,8 +9,10 @@
 #include "tests/simulator/scenario/failover.h"
 #include "tests/simulator/scenario/faults.h"
 #include "tests/simulator/scenario/machine.h"
+#include "tests/simulator/scenario/membership.h"
 #include "tests/simulator/scenario/monitor.h"
 #include "tests/simulator/scenario/plan.h"
+#include "tests/simulator/scenario/quorum.h"
 #include "tests/simulator/scenario/task.h"
 #include "tests/simulator/scenario/workload.h"
 
@@ -24,11 +26,11 @@ enum {
     _exit(1);
 }
 
-static void run(const struct plan_options *options, uint64_t random)
+static void run(const struct plan_options *options, const char *membership, uint64_t random)
 {
     uint64_t calm_ms;
 
-    config_draw(test_random(&random));
+    config_draw(membership, test_random(&random));
     plan_draw(options, test_random(&random));
 
     monitor_allow(HOST_BIT(MONITOR_CLUSTER), SYMPTOM_ELECTION);
@@ -36,6 +38,7 @@ static void run(const struct plan_options *options, uint64_t random)
     workload_start(test_random(&random));
     monitor_forbid(HOST_BIT(MONITOR_CLUSTER), SYMPTOM_ELECTION);
 
+    quorum_start();
     plan_run();
     workload_check_liveness(machine_hosts(ROLE_VOTER));
     calm_ms = task_now_ms() + MONITOR_GRACE_MS + CALM_MS;
@@ -45,18 +48,20 @@ static void run(const struct plan_options *options, uint64_t random)
     while (task_now_ms() < calm_ms) {
         task_sleep_ms(TASK_POLL_MS);
     }
+    if (plan_has("drain")) {
+        membership_stop_all();
+    }
 }
 
 int main(int argc, char **argv)
 {
-    static const struct option known[] = {{"seed", required_argument, NULL, 's'},
-                                          {"rounds", required_argument, NULL, 'r'},
-                                          {"kinds", required_argument, NULL, 'k'},
-                                          {"drop", required_argument, NULL, 'd'},
-                                          {"failover", no_argument, NULL, 'f'},
-                                          {"list-kinds", no_argument, NULL, 'l'},
-                                          {NULL, 0, NULL, 0}};
+    static const struct option known[] = {
+        {"seed", required_argument, NULL, 's'},       {"rounds", required_argument, NULL, 'r'},
+        {"kinds", required_argument, NULL, 'k'},      {"drop", required_argument, NULL, 'd'},
+        {"membership", required_argument, NULL, 'm'}, {"failover", no_argument, NULL, 'f'},
+        {"list-kinds", no_argument, NULL, 'l'},       {NULL, 0, NULL, 0}};
     struct plan_options options = {.rounds = 3, .dropped = ""};
+    const char *membership = NULL;
     uint64_t seed = 0;
     bool tests_failover = false;
     int option;
@@ -79,6 +84,9 @@ int main(int argc, char **argv)
         case 'd':
             options.dropped = optarg;
             break;
+        case 'm':
+            membership = optarg;
+            break;
         case 'f':
             tests_failover = true;
             break;
@@ -88,7 +96,8 @@ int main(int argc, char **argv)
             }
             return 0;
         default:
-            fail("usage: scenario --seed N [--rounds N] [--kinds LIST] [--drop LIST] [--failover]");
+            fail("usage: scenario --seed N [--rounds N] [--kinds LIST] [--drop LIST] "
+                 "[--membership NAME] [--failover]");
         }
     }
     check_that(options.rounds <= PLAN_ROUNDS_MAX, "--rounds is at most %d", PLAN_ROUNDS_MAX);
@@ -98,7 +107,7 @@ int main(int argc, char **argv)
     if (tests_failover) {
         failover_run(options.rounds, seed % 2 == 0);
     } else {
-        run(&options, seed);
+        run(&options, membership, seed);
     }
     monitor_finish();
     task_note("passed");

@@ -11,11 +11,15 @@
 #define RECOVERED   "recovered Raft state"
 #define QUARANTINED "this member's state has diverged"
 #define TRANSFERS   "transferring leadership"
+#define JOINED      "joined the cluster as a learner"
+#define STARTING    "starting\""
+#define STOPPING    "stopping\""
 #define OUTRANKED   "the other member has a higher leader priority"
 
 enum {
     SYMPTOMS = 8,
     DEFAULT_PRIORITY = 1,
+    PRIORITY_SPREAD_MS = 3000,
     RELAPSE_PAUSE_MS = 13000 /* As in storaged/node/state_reread.c. */
 };
 
@@ -45,6 +49,7 @@ static struct {
     {"IPC protocol violation by worker", SYMPTOM_BUG, 0},
     {RECOVERED, 0, 0},
     {TRANSFERS, 0, 0},
+    {JOINED, 0, 0},
     {"snapshot written", 0, 0},
     {MONITOR_INSTALLED, 0, 0},
     {"the last write to the Raft log is invalid", 0, 0},
@@ -55,10 +60,13 @@ static struct allowance {
     uint64_t until_ms;
 } allowances[HOSTS][SYMPTOMS];
 
-/* A member learns of a change late, so it may act on any priority that another has ever had. */
-static struct {
+/* A member learns of a change late, so it may act on any priority that another has had of late. */
+static struct priority {
     unsigned lowest;
     unsigned highest;
+    unsigned latest;
+    int reloads_due;
+    uint64_t unsettled_ms; /* The last time at which a change may have been unable to spread. */
 } priorities[HOSTS];
 static bool has_yielded; /* Since the last election, a leader has yielded to a higher priority. */
 
@@ -66,6 +74,7 @@ static pid_t workers[HOSTS][COUNT_OF(worker_fields)];
 static pid_t killed[HOSTS][MONITOR_WORKERS]; /* The last worker of each kind that a step killed. */
 static int outages[HOSTS]; /* The present faults that can keep each node from starting. */
 static unsigned deaths[HOSTS];
+static bool is_stopping_workers[HOSTS];
 static uint64_t led_terms[HOSTS]; /* The last term in which each node was the leader. */
 static int leader;
 static unsigned elections;
@@ -182,11 +191,33 @@ void monitor_note_priority(int host, unsigned priority)
 {
     priorities[host].lowest = MIN(priorities[host].lowest, priority);
     priorities[host].highest = MAX(priorities[host].highest, priority);
+    priorities[host].latest = priority;
+    priorities[host].reloads_due++;
+}
+
+void monitor_note_reload(int host)
+{
+    priorities[host].reloads_due--;
+    priorities[host].unsettled_ms = task_now_ms();
+}
+
+static void settle_priorities(void)
+{
+    for (int host = 1; host <= HOST_LAST_MEMBER; host++) {
+        struct priority *priority = &priorities[host];
+
+        if (priority->reloads_due > 0 || is_allowed_on(host, SYMPTOM_ELECTION) ||
+            is_allowed_on(MONITOR_CLUSTER, SYMPTOM_ELECTION)) {
+            priority->unsettled_ms = task_now_ms();
+        } else if (task_now_ms() > priority->unsettled_ms + PRIORITY_SPREAD_MS) {
+            priority->lowest = priority->highest = priority->latest;
+        }
+    }
 }
 
 static bool may_be_outranked(int host)
 {
-    for (int other = 1; other <= HOST_LAST_MEMBER; other++) {
+    FOR_EACH_HOST(other, machine_hosts(ROLES_MEMBER)) {
         if (other != host && priorities[other].highest > priorities[host].lowest) {
             return true;
         }
@@ -248,6 +279,10 @@ static void examine(int host, const char *message)
             workers[host][i] = (pid_t)strtol(field + strlen(worker_fields[i]), NULL, 10);
         }
     }
+    if (strncmp(message, STARTING, strlen(STARTING)) == 0 ||
+        strncmp(message, STOPPING, strlen(STOPPING)) == 0) {
+        is_stopping_workers[host] = strncmp(message, STOPPING, strlen(STOPPING)) == 0;
+    }
     /* A graceful stop waits only for a limited time for requests, which any fault can delay. */
     if (strstr(message, "worker=apid") != NULL && strstr(message, "shutdown timed out") != NULL) {
         return;
@@ -269,6 +304,9 @@ static void examine(int host, const char *message)
             record_election(host, message);
         } else if (strcmp(messages[i].text, RECOVERED) == 0) {
             check_vote(host, message);
+        } else if (strcmp(messages[i].text, JOINED) == 0) {
+            led_terms[host] = 0;
+            is_stopping_workers[host] = false;
         } else if (strcmp(messages[i].text, QUARANTINED) == 0) {
             allow_relapse_pause(host);
         } else if (strcmp(messages[i].text, TRANSFERS) == 0 && strstr(message, OUTRANKED) != NULL) {
@@ -308,6 +346,7 @@ static void *follow(void *ctx)
         extend_grace();
         spread(SYMPTOM_ELECTION);
         spread(SYMPTOM_LOST_LEASE);
+        settle_priorities();
         clearerr(log);
         while (getline(&line, &capacity, log) > 0) {
             const char *message = strstr(line, field);
@@ -349,7 +388,8 @@ void monitor_start(void)
     check_that(log != NULL, "cannot open the simulator's log");
     check_messages_exist();
     for (int host = 0; host < HOSTS; host++) {
-        priorities[host].lowest = priorities[host].highest = DEFAULT_PRIORITY;
+        priorities[host].lowest = priorities[host].highest = priorities[host].latest =
+            DEFAULT_PRIORITY;
     }
     thread = task_start(follow, log);
 }
@@ -357,6 +397,11 @@ void monitor_start(void)
 int monitor_leader(void)
 {
     return leader;
+}
+
+bool monitor_is_stopping(int host)
+{
+    return is_stopping_workers[host];
 }
 
 bool monitor_has_led(int host)

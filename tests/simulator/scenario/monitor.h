@@ -54,11 +54,16 @@ void monitor_forbid(unsigned hosts, unsigned symptoms);
 void monitor_expect_death(int host, enum monitor_worker worker, pid_t pid);
 
 /*
- * Notes that the host is about to get a leader priority. From then on, a leader that may have a
- * lower priority than another member explains one election each time that it yields for this
- * reason. There is no time limit, because the backoff of a preferred member can outlast the run.
+ * Notes that the host is about to get a leader priority. A leader that may have a lower priority
+ * than another member explains one election each time that it yields for this reason.
  */
 void monitor_note_priority(int host, unsigned priority);
+
+/* Notes that the host has read that priority. Its earlier ones count until the cluster is calm. */
+void monitor_note_reload(int host);
+
+/* Returns true if the host's present node has begun to stop its workers. */
+bool monitor_is_stopping(int host);
 
 /* Returns true if a fault would now explain the symptom on the host. */
 bool monitor_is_allowed(int host, enum symptom symptom);

@@ -21,12 +21,16 @@ enum {
     WRITE_US = 4000,    /* About the time from connecting until a write is applied. */
     COMMAND_US = 12000, /* The same from the start of metastorectl. */
     KINDS_MAX = 64,
+    TRIAL_STEPS = 3,
+    TRIAL_PROBE_MS = 700, /* For quorum.c to see that the quorum works, or a drain to begin. */
+    TRIAL_MS = 4000,      /* For the cluster to carry out its decision. */
     PROCEDURE_LIMIT_MS = 60000, /* For one procedure to finish, once all faults have ended. */
 };
 
-static struct step steps[PLAN_ROUNDS_MAX * ROUND_STEPS_MAX];
+static struct step steps[PLAN_ROUNDS_MAX * (ROUND_STEPS_MAX + TRIAL_STEPS)];
 static struct step *steps_end = steps;
 static unsigned rounds;
+static unsigned trial_round; /* The present round until its trial has begun, or else 0. */
 static unsigned finished_steps;
 static bool are_rounds_over; /* A procedure that begins now would meet no fault. */
 static pthread_mutex_t exclusive_lock = PTHREAD_MUTEX_INITIALIZER;
@@ -34,6 +38,23 @@ static pthread_mutex_t exclusive_lock = PTHREAD_MUTEX_INITIALIZER;
 static bool has_trait(const struct step *step, enum step_trait trait)
 {
     return (step->kind->traits & trait) != 0;
+}
+
+static bool fits_membership(const struct step_kind *kind)
+{
+    return (kind->traits & (config.is_automatic ? STEP_ONLY_MANUAL : STEP_ONLY_AUTOMATIC)) == 0 &&
+           (config.membership == CONFIG_BY_FILE || (kind->traits & STEP_ONLY_LIST_FILE) == 0);
+}
+
+static bool is_drain(const struct step_kind *kind)
+{
+    return config.membership == CONFIG_BY_FILE && strcmp(kind->name, "stop") == 0;
+}
+
+/* Returns true for a step that can cost the quorum through no fault of the cluster. */
+static bool is_fault(const struct step *step)
+{
+    return !has_trait(step, STEP_PROCEDURE) && step->kind->symptoms != 0 && !is_drain(step->kind);
 }
 
 /* ---- drawing ---- */
@@ -65,10 +86,14 @@ static size_t draw_kinds(const char *wanted, uint64_t *random, const struct step
 
             if (strcmp(kind->name, "upgrade") == 0) {
                 is_drawn = config.starts_old;
-            } else if (config.nodes == 1 && strcmp(kind->name, "add") == 0) {
+            } else if (config.nodes == 1 && is_listed("add,member-replace", kind->name)) {
                 is_drawn = task_one_in(random, 2); /* Most other kinds need several members. */
+            } else if (config.membership == CONFIG_BY_FILE && !is_gentle &&
+                       (kind->traits & STEP_CHANGES_MEMBERS) != 0) {
+                is_drawn |= test_random_below(random, 12) < kind->weight;
             }
-            if (wanted != NULL ? is_listed(wanted, kind->name) : is_drawn) {
+            if (wanted != NULL ? is_listed(wanted, kind->name)
+                               : is_drawn && fits_membership(kind)) {
                 out[count++] = kind;
             }
         }
@@ -90,6 +115,52 @@ static void draw_times(struct step *step, uint64_t previous_ms, uint64_t *random
                             : check_random_between(random, 1, longest_ms);
 }
 
+static void add_step(const struct plan_options *options, const struct step *step)
+{
+    char number[16];
+
+    files_path(number, sizeof(number), "%u", step->number);
+    if (is_listed(options->dropped, number) || is_listed(options->dropped, step->kind->name)) {
+        return;
+    }
+    *steps_end++ = *step;
+    if (step->is_in_trial) {
+        task_note("plan: %u %s in the trial of round %u", step->number, step->kind->name,
+                  step->round);
+    } else {
+        task_note("plan: %u %s in round %u at %" PRIu64 " ms for up to %" PRIu64 " ms",
+                  step->number, step->kind->name, step->round, step->at_ms, step->duration_ms);
+    }
+}
+
+/* Draws up to two steady faults, and a drain. They need not be among the run's kinds. */
+static void draw_trial(const struct plan_options *options, unsigned round, uint64_t *random)
+{
+    static const unsigned percents[TRIAL_STEPS] = {85, 50, 50};
+
+    for (unsigned i = 0; i < TRIAL_STEPS; i++) {
+        struct step step = {.number = 1000 * round + i, .round = round, .is_in_trial = true};
+        unsigned total = 0;
+
+        step.duration_ms = ONE_OF_NUMBERS(random, 1, 1, 3000);
+        step.random = test_random(random);
+        for (const struct step_kind *kind = fault_kinds; kind->name != NULL; kind++) {
+            /* These leave a member connected to the leader, so they are the easiest to miss. */
+            const unsigned weight =
+                is_listed("full-disk,small-machine,cut-link", kind->name) ? 4 : 1;
+
+            if ((kind->traits & STEP_STEADY) != 0 && is_drain(kind) == (i == TRIAL_STEPS - 1) &&
+                (options->kinds == NULL || is_listed(options->kinds, kind->name)) &&
+                test_random_below(random, total += weight) < weight) {
+                step.kind = kind;
+            }
+        }
+        if (step.kind != NULL && test_random_below(random, 100) < percents[i]) {
+            add_step(options, &step);
+        }
+    }
+}
+
 void plan_draw(const struct plan_options *options, uint64_t random)
 {
     const struct step_kind *kinds[KINDS_MAX];
@@ -101,7 +172,6 @@ void plan_draw(const struct plan_options *options, uint64_t random)
     for (unsigned i = 0; i < rounds * round_steps; i++) {
         struct step step = {
             .number = i + 1, .round = i / round_steps + 1, .random = test_random(&random)};
-        char number[16];
 
         /* Each kind that was asked for occurs. */
         step.kind = kinds[options->kinds != NULL && i < kind_count
@@ -109,11 +179,11 @@ void plan_draw(const struct plan_options *options, uint64_t random)
                               : test_random_below(&random, kind_count)];
         draw_times(&step, previous_ms, &random);
         previous_ms = step.at_ms;
-        files_path(number, sizeof(number), "%u", step.number);
-        if (!is_listed(options->dropped, number) && !is_listed(options->dropped, step.kind->name)) {
-            *steps_end++ = step;
-            task_note("plan: %u %s in round %u at %" PRIu64 " ms for up to %" PRIu64 " ms",
-                      step.number, step.kind->name, step.round, step.at_ms, step.duration_ms);
+        add_step(options, &step);
+    }
+    for (unsigned round = 1; round <= rounds; round++) {
+        if (!task_one_in(&random, 3)) {
+            draw_trial(options, round, &random);
         }
     }
 }
@@ -176,10 +246,19 @@ static int aim(struct step *step)
     }
 }
 
+/* The same, but it also waits for the end of a trial that has begun meanwhile. */
+static int aim_on_schedule(struct step *step)
+{
+    const int host = aim(step);
+
+    step_sleep_ms(0);
+    return host;
+}
+
 static void choose_hosts(struct step *step)
 {
     static int previous;
-    const int busy = has_trait(step, STEP_AIMS) ? aim(step) : 0;
+    const int busy = has_trait(step, STEP_AIMS) ? aim_on_schedule(step) : 0;
     const unsigned members = machine_hosts(ROLES_MEMBER);
     const unsigned some = (unsigned)test_random(&step->random);
     const unsigned others =
@@ -196,16 +275,22 @@ static void choose_hosts(struct step *step)
 /* Returns false if the step does not apply. */
 static bool perform(struct step *step)
 {
+    const unsigned hosts = has_trait(step, STEP_ROAMS) ? HOST_BIT(MONITOR_CLUSTER) : step->hosts;
     char what[64];
-    unsigned hosts;
     bool has_applied;
 
-    choose_hosts(step);
     files_path(what, sizeof(what), "step %u %s begins", step->number, step->kind->name);
     note_hosts(what, step->hosts);
-    hosts = has_trait(step, STEP_ROAMS) ? HOST_BIT(MONITOR_CLUSTER) : step->hosts;
     monitor_allow(hosts, step->kind->symptoms);
-    has_applied = step->kind->run(step);
+    step->has_begun = true;
+    if (is_fault(step)) {
+        step_note_fault(true);
+    }
+    has_applied = fits_membership(step->kind) &&
+                  (step->is_in_trial || !has_trait(step, STEP_ONLY_SPARE)) && step->kind->run(step);
+    if (is_fault(step)) {
+        step_note_fault(false);
+    }
     monitor_forbid(hosts, step->kind->symptoms);
     return has_applied;
 }
@@ -215,12 +300,18 @@ static void *run_step(void *ctx)
     struct step *step = ctx;
     const char *outcome = "is skipped: it has waited for another procedure until the end";
 
-    task_sleep_ms(step->at_ms);
+    if (!step->is_in_trial) {
+        step_sleep_ms(step->at_ms);
+    }
     if (has_trait(step, STEP_EXCLUSIVE)) {
         (void)pthread_mutex_lock(&exclusive_lock);
+        step_sleep_ms(0);
         step_await_thaw();
     }
     if (!are_rounds_over) {
+        if (!step->is_in_trial) {
+            choose_hosts(step);
+        }
         outcome = perform(step) ? "ends" : "does not apply";
     }
     task_note("step %u %s %s", step->number, step->kind->name, outcome);
@@ -232,22 +323,132 @@ static void *run_step(void *ctx)
     return NULL;
 }
 
+static void start_step(struct step *step)
+{
+    step->is_active = true;
+    (void)pthread_detach(task_start(run_step, step));
+}
+
+struct plan_state plan_state(void)
+{
+    struct plan_state state = {.is_steady = true};
+
+    for (const struct step *step = steps; step < steps_end; step++) {
+        if (!step->is_active || !step->has_begun) {
+            continue;
+        }
+        state.changes_members |= has_trait(step, STEP_CHANGES_MEMBERS) || is_drain(step->kind);
+        state.is_steady &= !is_fault(step) || has_trait(step, STEP_STEADY);
+        state.broken |= is_fault(step) && step->peers == 0 ? step->hosts : 0;
+        FOR_EACH_HOST(peer, step->peers) {
+            state.cut[peer] |= step->hosts;
+            state.cut[step->host] |= step->peers;
+        }
+    }
+    return state;
+}
+
+/* ---- trials ---- */
+
+static bool is_in_open_trial(const struct step *step)
+{
+    return step->is_in_trial && step->round == trial_round;
+}
+
+/* Starts the faults or the drain of a trial. The faults leave a majority of the voters intact. */
+static void start_trial_steps(const struct step *procedure, bool starts_drain)
+{
+    const unsigned voters = machine_hosts(ROLE_VOTER);
+    const int count = __builtin_popcount(voters | disk_files_unrepaired());
+    unsigned broken = disk_files_unrepaired() & ~voters;
+
+    for (struct step *step = steps; step < steps_end; step++) {
+        const bool has_spare = procedure->spare != 0 && !starts_drain;
+
+        if (!is_in_open_trial(step) || is_drain(step->kind) != starts_drain) {
+            continue;
+        }
+        if (has_trait(step, STEP_ONLY_SPARE)) {
+            step->host = procedure->spare;
+        } else if (starts_drain || strcmp(step->kind->name, "cut-link") == 0) {
+            step->host = has_spare && task_one_in(&step->random, 2)
+                             ? procedure->spare
+                             : machine_any(voters, &step->random);
+        } else if (2 * (__builtin_popcount(broken) + 1) < count &&
+                   !(has_spare && task_one_in(&step->random, 2))) {
+            step->host = machine_any(voters & ~broken, &step->random);
+            broken |= HOST_BIT(step->host);
+        } else {
+            step->host = procedure->spare;
+        }
+        if (step->host != 0) {
+            step->hosts = HOST_BIT(step->host);
+            start_step(step);
+            task_sleep_ms(starts_drain ? TRIAL_PROBE_MS : 0);
+        }
+    }
+}
+
+static void *end_trial(void *ctx)
+{
+    task_sleep_ms(TRIAL_MS);
+    step_stop_clock(false);
+    return ctx;
+}
+
+bool plan_begin_trial(const struct step *procedure)
+{
+    bool has_trial = false;
+
+    for (const struct step *step = steps; step < steps_end; step++) {
+        has_trial |= is_in_open_trial(step);
+    }
+    if (!has_trial) {
+        return false;
+    }
+    step_stop_clock(true);
+    for (struct step *step = steps; step < steps_end; step++) {
+        step->must_end |= step->has_begun && !has_trait(step, STEP_PROCEDURE);
+    }
+    task_note("a trial begins for step %u", procedure->number);
+    start_trial_steps(procedure, false);
+    task_sleep_ms(TASK_POLL_MS + STEP_NOTICE_MS + TRIAL_PROBE_MS);
+    start_trial_steps(procedure, true);
+    trial_round = 0;
+    (void)pthread_detach(task_start(end_trial, NULL));
+    return true;
+}
+
+/* ---- rounds ---- */
+
+static int tolerated_voters(void)
+{
+    return (__builtin_popcount(machine_hosts(ROLE_VOTER)) - 1) / 2;
+}
+
+/* Returns the hosts that are corrupt or being taken away, unless the quorum may still need them. */
+static unsigned spare_hosts(void)
+{
+    const unsigned hosts = disk_files_unrepaired();
+
+    return __builtin_popcount(hosts & machine_hosts(ROLE_VOTER)) <= tolerated_voters() ? hosts : 0;
+}
+
 /*
  * Returns hosts with lasting faults that the cluster must tolerate, whether or not a membership
  * change in progress has taken effect.
  */
 static unsigned choose_minority(void)
 {
-    const int tolerated = (__builtin_popcount(machine_hosts(ROLE_VOTER)) - 1) / 2;
     unsigned minority = disk_files_unrepaired();
 
     for (const struct step *step = steps; step < steps_end; step++) {
         if (step->is_active && has_trait(step, STEP_LASTS) &&
-            __builtin_popcount(minority | step->hosts) <= tolerated) {
+            __builtin_popcount(minority | step->hosts) <= tolerated_voters()) {
             minority |= step->hosts;
         }
     }
-    return minority;
+    return spare_hosts() == disk_files_unrepaired() ? minority : 0;
 }
 
 /* Ends all faults, except that the lasting ones within the minority are extended. */
@@ -279,11 +480,14 @@ static unsigned without_cut_links(unsigned hosts)
 static void check_majority(void)
 {
     const unsigned minority = choose_minority();
-    unsigned majority = machine_hosts(ROLE_VOTER) & ~minority;
+    unsigned majority = machine_hosts(ROLE_VOTER) & ~minority & ~disk_files_unrepaired();
 
     end_faults(minority);
+    if (majority == 0) {
+        return; /* The operator is taking every voter away. */
+    }
     if (without_cut_links(majority) == 0) {
-        end_faults(disk_files_unrepaired());
+        end_faults(spare_hosts());
     } else {
         majority = without_cut_links(majority);
     }
@@ -299,36 +503,54 @@ static void check_majority(void)
 static void run_round(unsigned round)
 {
     task_note("round %u begins", round);
+    trial_round = round;
     for (struct step *step = steps; step < steps_end; step++) {
-        if (step->round == round) {
-            step->is_active = true;
-            (void)pthread_detach(task_start(run_step, step));
+        if (step->round == round && !step->is_in_trial) {
+            start_step(step);
         }
     }
-    task_sleep_ms(ROUND_MS);
+    step_sleep_ms(ROUND_MS);
+    trial_round = 0;
     step_freeze(true);
-    task_sleep_ms(TASK_POLL_MS); /* A step that has just begun takes effect first. */
+    step_sleep_ms(TASK_POLL_MS); /* A step that has just begun takes effect first. */
     check_majority();
     end_faults(0);
     are_rounds_over = round == rounds;
     step_freeze(false);
 }
 
+bool plan_has(const char *kind)
+{
+    for (const struct step *step = steps; step < steps_end; step++) {
+        if (!step->is_in_trial && strcmp(step->kind->name, kind) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Some corruption shows only at the next start. */
 static void end_with_power_cut(void)
 {
     const unsigned voters = machine_hosts(ROLE_VOTER);
+    const unsigned symptoms = SYMPTOM_ELECTION | SYMPTOM_LOST_LEASE | SYMPTOM_UNHEALTHY;
 
-    for (const struct step *step = steps; step < steps_end; step++) {
-        if (strcmp(step->kind->name, "power") == 0) {
-            workload_check_liveness(voters);
-            note_hosts("a last power cut begins", voters);
-            monitor_allow(voters, step->kind->symptoms);
-            machine_restart(voters, HOLD_OFF);
-            monitor_forbid(voters, step->kind->symptoms);
-            return;
+    workload_check_liveness(voters);
+    note_hosts("a last power cut begins", voters);
+    monitor_allow(voters, symptoms);
+    machine_restart(voters, HOLD_OFF);
+    monitor_forbid(voters, symptoms);
+}
+
+/* Returns a procedure that has begun, and that others may wait for, or else `step`. */
+static const struct step *blocker_of(const struct step *step)
+{
+    for (const struct step *other = steps; other < steps_end; other++) {
+        if (other->is_active && other->has_begun && has_trait(other, STEP_EXCLUSIVE)) {
+            return other;
         }
     }
+    return step;
 }
 
 void plan_run(void)
@@ -340,10 +562,12 @@ void plan_run(void)
         while (step->is_active) {
             const unsigned before = finished_steps;
 
-            TASK_AWAIT(finished_steps > before, PROCEDURE_LIMIT_MS,
-                       "a procedure does not finish: step %u %s, or one that it waits for",
-                       step->number, step->kind->name);
+            TASK_AWAIT(finished_steps > before, PROCEDURE_LIMIT_MS, "%s: step %u %s",
+                       blocker_of(step)->awaited ?: "a procedure does not finish",
+                       blocker_of(step)->number, blocker_of(step)->kind->name);
         }
     }
-    end_with_power_cut();
+    if (plan_has("power")) {
+        end_with_power_cut();
+    }
 }

@@ -7,7 +7,8 @@
 #ifndef METASTORE_TESTS_SIMULATOR_SCENARIO_PLAN_H
 #define METASTORE_TESTS_SIMULATOR_SCENARIO_PLAN_H
 
-#include <stdint.h>
+#include "tests/simulator/scenario/config.h"
+#include "tests/simulator/scenario/step.h"
 
 enum {
     PLAN_ROUNDS_MAX = 50
@@ -19,8 +20,29 @@ struct plan_options {
     const char *dropped; /* Comma-separated numbers and kinds of the steps to leave out. */
 };
 
+/* What the steps are doing now. A drain is no fault, because the cluster decides when it ends. */
+struct plan_state {
+    bool changes_members;
+    bool is_steady;      /* All faults have STEP_STEADY. */
+    unsigned broken;     /* The hosts with a fault, other than one cut link. */
+    unsigned cut[HOSTS]; /* The peers to which each host's link is cut. */
+};
+
 /* Draws all steps, and prints those that are not dropped. */
 void plan_draw(const struct plan_options *options, uint64_t random);
+
+/* Returns true if the plan has a step of this kind. */
+bool plan_has(const char *kind);
+
+/* Returns what the steps are doing now. */
+struct plan_state plan_state(void);
+
+/*
+ * A procedure calls this just before the cluster has to decide about a member. If the round has a
+ * trial left, a few steady faults replace all others. This returns once the members must have
+ * noticed them, and they last for a while longer. Returns false if there is no trial.
+ */
+bool plan_begin_trial(const struct step *procedure);
 
 /* Runs all rounds, and waits for the last procedure to finish. */
 void plan_run(void);

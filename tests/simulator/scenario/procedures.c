@@ -3,21 +3,16 @@
 #include <string.h>
 
 #include "supervisor/ctl/client/lease.h"
-#include "tests/simulator/scenario/disk_files.h"
+#include "tests/simulator/scenario/membership.h"
 #include "tests/simulator/scenario/monitor.h"
 #include "tests/simulator/scenario/rest.h"
+#include "tests/simulator/scenario/roster.h"
 #include "tests/simulator/scenario/rpc.h"
 #include "tests/simulator/scenario/task.h"
 #include "tests/support/files.h"
 
 enum {
-    FIRST_ADDED_ID = 100,
     TRANSFERS = 7
-};
-
-struct member {
-    uint64_t id; /* 0 if there is no such member. */
-    bool is_voter;
 };
 
 void procedure_enable_auth(void)
@@ -38,138 +33,18 @@ void procedure_enable_auth(void)
     }
 }
 
-/* ---- membership and leadership ---- */
-
-/* Waits until the cluster tells which member has the host's peer URL. */
-static struct member member_at(int host)
-{
-    const struct v3_member_list_request request = {.linearizable = true};
-    const struct urls url = machine_urls(HOST_BIT(host), CONFIG_PEER_PORT);
-    const struct v3_member_list_response *list;
-    struct member found = {0};
-    struct client client;
-
-    rpc_init(&client, RPC_ANY_MEMBER, "root");
-    while ((list = rpc_call(&client, V3_CALL_MEMBER_LIST, &request)) == NULL) {
-        task_sleep_ms(TASK_POLL_MS);
-    }
-    for (size_t i = 0; i < list->members.count; i++) {
-        const struct v3_member *member = &list->members.items[i];
-        const typeof(member->name) at = member->peer_urls.items[0];
-
-        if (at.len_bytes == strlen(url.text) && memcmp(at.data, url.text, at.len_bytes) == 0) {
-            found = (struct member){member->id, !member->is_learner};
-        }
-    }
-    client_fini(&client);
-    return found;
-}
+/* ---- leadership and upgrades ---- */
 
 void procedure_await_promotion(int host)
 {
-    while (!member_at(host).is_voter) {
+    while ((roster_get().voters & HOST_BIT(host)) == 0) {
         task_sleep_ms(RPC_RETRY_MS);
     }
-}
-
-static void add_by_command(struct step *step, int host)
-{
-    const struct urls url = machine_urls(HOST_BIT(host), CONFIG_PEER_PORT);
-    const char *option = task_one_in(&step->random, 3) ? "" : "--learner";
-    const unsigned id = FIRST_ADDED_ID + step->number;
-
-    /* The node starts first, because a command that fails may still have added a voter. */
-    machine_install(host, ROLE_CHANGING, "--id %u --join --cluster %s,%s", id,
-                    machine_urls(machine_hosts(ROLE_VOTER), CONFIG_PEER_PORT).text, url.text);
-    task_sleep_ms(ONE_OF_NUMBERS(&step->random, 0, 500));
-    for (struct member now = {0}; !now.is_voter; now = member_at(host)) {
-        step_announce_change();
-        (void)(now.id == 0 ? RPC_CLUSTER_CTL("member add %u %s %s", id, url.text, option)
-                           : RPC_CLUSTER_CTL("member promote %u", id));
-        task_sleep_ms(test_random_below(&step->random, RPC_RETRY_MS));
-    }
-}
-
-static void add_member(struct step *step, int host)
-{
-    if (config.is_automatic) {
-        machine_install(host, ROLE_CHANGING,
-                        "--auto-membership --join --name host%d --initial-cluster %s", host,
-                        machine_named_urls(machine_hosts(ROLE_VOTER) | HOST_BIT(host)).text);
-    } else {
-        add_by_command(step, host);
-    }
-    rpc_await_serving(host);
-    procedure_await_promotion(host);
-    machines[host].role = ROLE_VOTER;
-}
-
-bool procedure_add(struct step *step)
-{
-    const unsigned unused = machine_hosts(ROLE_UNUSED) & RPC_ANY_MEMBER;
-
-    if (unused != 0) {
-        add_member(step, machine_any(unused, &step->random));
-    }
-    return unused != 0;
-}
-
-static void remove_member(int host)
-{
-    for (struct member now = member_at(host); now.id != 0; now = member_at(host)) {
-        step_announce_change();
-        if (config.is_automatic) {
-            (void)process_wait(process_start(
-                0, CONFIG_PROGRAM " --resize-cluster --initial-cluster %s %s --sandbox off",
-                machine_named_urls(machine_hosts(ROLE_VOTER)).text, config.options));
-        } else {
-            (void)RPC_CLUSTER_CTL("member remove %" PRIu64, now.id);
-        }
-        task_sleep_ms(RPC_RETRY_MS);
-    }
-}
-
-bool procedure_remove(struct step *step)
-{
-    const int voters = __builtin_popcount(machine_hosts(ROLE_VOTER));
-
-    if (voters == 1 || voters < config.nodes) {
-        return false;
-    }
-    machines[step->host].role = ROLE_CHANGING;
-    monitor_allow(step->hosts, SYMPTOM_EXIT | SYMPTOM_DEATH);
-    remove_member(step->host);
-    /* The service manager keeps starting the removed node, and clients keep trying it. */
-    step_wait(step);
-    machine_erase(step->host);
-    monitor_forbid(step->hosts, SYMPTOM_EXIT | SYMPTOM_DEATH);
-    return true;
-}
-
-void procedure_replace_disk(struct step *step)
-{
-    task_note("host %d loses its disk", step->host);
-    disk_files_set_lost(step->host, true);
-    machine_erase(step->host);
-    if (!config.is_automatic) {
-        remove_member(step->host);
-    }
-    add_member(step, step->host);
-    disk_files_set_lost(step->host, false);
-}
-
-bool procedure_replace(struct step *step)
-{
-    if (task_one_in(&step->random, 2) || !disk_files_may_lose(step->host)) {
-        return procedure_remove(step) && procedure_add(step);
-    }
-    procedure_replace_disk(step);
-    return true;
 }
 
 bool procedure_transfer(struct step *step)
 {
-    const uint64_t id = member_at(step->host).id;
+    const uint64_t id = roster_get().ids[step->host];
 
     return id != 0 && RPC_CLUSTER_CTL("leader transfer %" PRIu64, id);
 }
@@ -205,8 +80,10 @@ bool procedure_set_priority(struct step *step)
     monitor_note_priority(step->host, priority);
     files_path(line, sizeof(line), "leader-priority = %u\n", priority);
     files_write(machine->config_file, line, strlen(line));
-    /* A node that is down reads the file when it starts. */
-    (void)process_ctl("-S %s reload", machine->dir);
+    while (machine->role != ROLE_UNUSED && !process_ctl("-S %s reload", machine->dir)) {
+        task_sleep_ms(RPC_RETRY_MS);
+    }
+    monitor_note_reload(step->host);
     return true;
 }
 
@@ -218,9 +95,7 @@ bool procedure_upgrade(struct step *step)
         if (machines[host].is_old) {
             step_await_thaw();
             machine_hold(host, HOLD_STOPPED);
-            while (machines[host].pid != 0) {
-                task_sleep_ms(TASK_POLL_MS);
-            }
+            membership_await_exit(step, host);
             machines[host].is_old = false;
             machine_release(host, HOLD_STOPPED);
             rpc_await_serving(host);

@@ -13,18 +13,6 @@ void procedure_enable_auth(void);
 /* Waits until the host's member is a voter. */
 void procedure_await_promotion(int host);
 
-/* Adds a voter on an unused machine, directly or by way of a learner. */
-bool procedure_add(struct step *step);
-
-/* Removes a voter, and erases its machine. */
-bool procedure_remove(struct step *step);
-
-/* Erases a voter's machine, and replaces its member with a new one there. */
-void procedure_replace_disk(struct step *step);
-
-/* Removes a voter, which may have lost its disk, and adds a new one. */
-bool procedure_replace(struct step *step);
-
 /* Tries once to transfer the leadership. */
 bool procedure_transfer(struct step *step);
 
