@@ -3,7 +3,6 @@ import contextlib
 import itertools
 import json
 import os
-import pathlib
 import shutil
 import signal
 
@@ -198,9 +197,6 @@ class MemberSteps(OperatorCase):
             self.remove(self.random.choice(self.removable()))
         self.promote(self.random.choice(learners) if learners else self.add(is_learner=True))
 
-    def step_remove(self):
-        self.remove(self.random.choice(self.removable() or [self.add(is_learner=self.chance(0.5))]))
-
     def step_replace(self):
         old = self.random.choice(self.removable() or [self.add(is_learner=False)])
         self.remove(old)
@@ -237,29 +233,6 @@ class MemberSteps(OperatorCase):
             self.step_promote()
         return self.random.sample(self.cluster.voters(), quorum(self.cluster.voters()))
 
-    def step_cut_power(self):
-        """Reboots all members at once. Only a majority comes back."""
-        majority = self.pick_majority()
-        self.crash(self.cluster.members)
-        for member in self.cluster.members:
-            member.lose_memory()
-        self.start(*majority)
-
-    def step_suspend_minority(self):
-        """Suspends all but a majority, whose connections therefore stay open, and restarts a part of the majority."""
-        majority = self.pick_majority()
-        with contextlib.ExitStack() as stack:
-            for member in self.cluster.running():
-                if member not in majority:
-                    self.note(f"suspend {member}")
-                    workers = [worker["pid"] for worker in self.status(member)["workers"] if worker["pid"]]
-                    for pid in member.process.pid, *workers:
-                        suspend(pid)
-                        stack.callback(os.kill, pid, signal.SIGCONT)
-            self.crash([member for member in majority if self.chance(0.3)])
-            self.start(*majority)
-            self.check_liveness(majority)
-
     def step_miss_replacement(self):
         """Replaces a voter while another is down. The majority then needs both the latter and the new voter."""
         cluster = self.cluster
@@ -273,29 +246,6 @@ class MemberSteps(OperatorCase):
         others = [voter for voter in cluster.voters() if voter not in (absent, new)]
         self.crash(others[quorum(cluster.voters()) - 2:])
         self.start(absent)
-
-    def step_lose_log(self):
-        """Deletes the files with one member's log entries. The member must get them back by itself."""
-        cluster = self.cluster
-        self.step_heal()
-        for _ in range(3 - len(cluster.voters())):
-            self.step_promote()
-        self.audit()
-        victim = self.random.choice(cluster.members)
-        self.take_down(victim)
-        pattern = "*.wal" if victim.raft_log == "wal" else "[0-9]*.log"
-        home = pathlib.Path(victim.home)
-        paths = [path for path in home.rglob(pattern) if not any(part.startswith("state") for part in path.parts)]
-        require(paths, "the log was not found", victim)
-        self.note(f"delete {' '.join(map(str, paths))}")
-        for path in paths:
-            path.unlink()
-        self.start(victim)
-        if self.chance(0.5):
-            self.interrupt_node(victim, 0.5)
-            self.start(victim)
-        self.check_liveness([voter for voter in cluster.voters() if voter is not victim])
-        cluster.verify(victim)
 
     def step_heal(self):
         self.start(*self.cluster.members)

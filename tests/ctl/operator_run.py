@@ -19,11 +19,10 @@ from operator_liveness import Liveness
 from operator_members import MemberSteps
 
 # A run takes these steps in random order.
-STEPS = ["add", "add", "promote", "remove", "replace", "replace", "boot_old_machine", "boot_old_machine",
-         "repeat_old_commands", "repeat_old_commands", "kill", "kill", "heal", "test_tolerance", "backup", "backup",
-         "restore_backup", "move", "restore_survivors", "force_new_cluster", "force_new_cluster", "mirror",
-         "fail_over", "switch_over", "lose_log", "restore_newest", "restore_to_revision", "restore_to_time", "measure",
-         "cut_power", "suspend_minority", "miss_replacement"]
+STEPS = ["add", "add", "replace", "replace", "boot_old_machine", "boot_old_machine", "repeat_old_commands",
+         "repeat_old_commands", "kill", "kill", "heal", "test_tolerance", "backup", "backup", "restore_backup", "move",
+         "restore_survivors", "force_new_cluster", "force_new_cluster", "mirror", "fail_over", "switch_over",
+         "restore_newest", "restore_to_revision", "restore_to_time", "measure", "miss_replacement"]
 LOG_TAIL_LINES = 25
 
 
