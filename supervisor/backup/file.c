@@ -172,13 +172,30 @@ int backup_file_append(struct backup_file *file, const uint8_t *data, size_t len
     return MS_OK;
 }
 
-int backup_file_sync(const struct backup_file *file, struct ms_err *err)
+/*
+ * A mounted bucket uploads a file when it is closed, and may refuse to read it until then. An
+ * unnamed file needs none of this, and would not survive it.
+ */
+static int reopen_temporary(struct backup_file *file, struct ms_err *err)
+{
+    const int rc = close(file->fd);
+
+    file->fd = rc == 0 ? ms_file_open(file->dir_fd, file->temporary, O_RDONLY | O_NOFOLLOW) : -1;
+    if (file->fd < 0) {
+        return set_error(file, rc == 0 ? "cannot read" : "cannot write", err);
+    }
+    /* NFS grants an exclusive lock only to a writer. */
+    (void)flock(file->fd, LOCK_SH | LOCK_NB);
+    return MS_OK;
+}
+
+int backup_file_sync(struct backup_file *file, struct ms_err *err)
 {
     if (fsync(file->fd) != 0) {
         return set_error(file, "cannot sync", err);
     }
     (void)posix_fadvise(file->fd, 0, 0, POSIX_FADV_DONTNEED);
-    return MS_OK;
+    return file->temporary[0] != '\0' ? reopen_temporary(file, err) : MS_OK;
 }
 
 /* Gives the temporary file its name, in the safest way that the file system has. Returns 0 or -1.
@@ -218,8 +235,11 @@ int backup_file_publish(struct backup_file *file, const char *name, struct ms_er
     if (rc != 0) {
         return set_error(file, "cannot create", err);
     }
-    /* Sync the file as well as its directory, so that the file's new link count is durable. */
-    if (fsync(file->fd) != 0 || !sync_directory(file->dir_fd)) {
+    /*
+     * Sync the file as well as its directory, so that the file's new link count is durable. A share
+     * may refuse that to a reader.
+     */
+    if ((fsync(file->fd) != 0 && errno != EBADF) || !sync_directory(file->dir_fd)) {
         rc = set_error(file, "cannot sync the directory of", err);
         (void)unlinkat(file->dir_fd, name, 0);
         return rc;

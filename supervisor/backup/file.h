@@ -53,8 +53,11 @@ int backup_file_reserve(const struct backup_file *file, uint64_t size_bytes, str
 int backup_file_append(struct backup_file *file, const uint8_t *data, size_t len_bytes,
                        struct ms_err *err);
 
-/* Makes the contents durable, and evicts them from the page cache so that reads use the disk. */
-int backup_file_sync(const struct backup_file *file, struct ms_err *err);
+/*
+ * Ends the writing, and makes the contents durable. It evicts them from the page cache, so that
+ * reads use the disk. file->fd may change, and can be read only afterwards.
+ */
+int backup_file_sync(struct backup_file *file, struct ms_err *err);
 
 /*
  * Durably gives the file its final name. Call backup_file_sync() first. Pass NULL for `name` if the

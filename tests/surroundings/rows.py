@@ -78,19 +78,26 @@ def overlay(cluster):
 
 
 def fuse(cluster, *command):
-    cluster.spawn(*command, cluster.volume, log="fuse")
-    await_true(lambda: os.path.ismount(cluster.volume))
+    cluster.spawn(*command, cluster.share, log="fuse")
+    await_true(lambda: os.path.ismount(cluster.share))
 
 
 def bindfs(cluster):
     fuse(cluster, "bindfs", "-f", "--chmod-deny", backing_directory(cluster) / "upper")
 
 
-def rclone(cluster):
+def rclone(cluster, cache_mode="full"):
     """This mount has no sockets, links, preallocation or rename flags."""
     (cluster.directory / "source").mkdir()
-    fuse(cluster, os.environ["RCLONE"], "mount", "--config=", "--vfs-cache-mode=full", "--vfs-write-back=1h",
+    fuse(cluster, os.environ["RCLONE"], "mount", "--config=", f"--vfs-cache-mode={cache_mode}", "--vfs-write-back=1h",
          f"--cache-dir={cluster.directory}/cache", cluster.directory / "source")
+
+
+def bucket(cluster):
+    """By default, rclone cannot read a file while it is written. Only backups fit there."""
+    cluster.share = cluster.directory / "share"
+    cluster.share.mkdir()
+    rclone(cluster, "off")
 
 
 # ---- limits and networks ----
@@ -194,6 +201,7 @@ ROWS = {
     "overlayfs": overlay,
     "FUSE without chmod": bindfs,
     "FUSE without sockets": rclone,
+    "backups on FUSE without a cache": bucket,
     "128 open files": row(limits, "--nofile=128"),
     "files of 70 MB": row(limits, "--fsize=70000000"),
     "4 GB of address space": row(limits, "--as=4000000000"),

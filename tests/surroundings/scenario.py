@@ -17,8 +17,9 @@ class Cluster:
 
     def __init__(self, stack, store, directory, program):
         self.stack, self.store, self.directory, self.program = stack, store, directory, program
-        self.volume = directory / "volume"  # It holds the data, the snapshot and the backup.
+        self.volume = directory / "volume"  # It holds the data.
         self.volume.mkdir()
+        self.share = self.volume  # It holds the snapshot and the backups.
         self.addresses = ["127.0.0.1"]
         self.peer_hosts = None  # The names in the peer URLs, instead of the addresses.
         self.endpoint = self.http_endpoint = None  # A proxy in front of the first member.
@@ -122,16 +123,16 @@ def http(cluster):
 
 
 def snapshot(cluster):
-    cluster.ctl("snapshot", "save", cluster.volume / "snapshot.db", timeout_s=LIMIT_S)
-    assert (cluster.volume / "snapshot.db").stat().st_size > LARGE_BYTES / 3
+    cluster.ctl("snapshot", "save", cluster.share / "snapshot.db", timeout_s=LIMIT_S)
+    assert (cluster.share / "snapshot.db").stat().st_size > LARGE_BYTES / 3
 
 
 def back_up(cluster):
     if cluster.store != "etcd":  # Its snapshot is its backup.
         program = pathlib.Path(cluster.program).with_name("metastorectl")
-        for command in (cluster.client(program, "backup", cluster.volume / "backup"),
-                        [program, "backup", "--local", f"--socket={cluster.volume}/m0", cluster.volume / "local"],
-                        [program, "check", cluster.volume / "backup"]):
+        for command in (cluster.client(program, "backup", cluster.share / "backup"),
+                        [program, "backup", "--local", f"--socket={cluster.volume}/m0", cluster.share / "local"],
+                        [program, "check", cluster.share / "backup"]):
             report = checked(subprocess.run(command, capture_output=True, text=True, timeout=LIMIT_S, check=False))
         assert f"{len(cluster.expected)} keys" in report, report
 
