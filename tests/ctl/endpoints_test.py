@@ -40,6 +40,13 @@ class DistantRelay(Relay):
                 target.sendall(data)
 
 
+class SingleUseRelay(Relay):
+    """Later connections never get ready, as if their lookup or handshake took very long."""
+
+    def accept(self):
+        self.serve(self.listener.accept()[0])
+
+
 class Endpoints(Case):
     def test_a_call_may_outlast_the_share_of_an_endpoint_that_responds(self):
         node, = self.start_cluster(1)
@@ -47,6 +54,13 @@ class Endpoints(Case):
         port, = free_ports(1)
         self.enterContext(DistantRelay(port, int(node.url.rpartition(":")[2])))
         self.assertEqual(self.raw("get", "k", "--timeout=16", "-e", ",".join([f"127.0.0.1:{port}"] * 16)), "v")
+
+    def test_a_lock_is_held_without_the_delay_of_a_second_connection(self):
+        node, = self.start_cluster(1)
+        self.ctl("put", "k", "v")
+        port, = free_ports(1)
+        self.enterContext(SingleUseRelay(port, int(node.url.rpartition(":")[2])))
+        self.ctl("lock", "/lock", "--ttl=4", "-e", f"127.0.0.1:{port}", "--", "sleep", "4")
 
     def test_write_is_retried_only_after_a_definite_rejection(self):
         node, = self.start_cluster(1)

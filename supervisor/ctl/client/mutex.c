@@ -77,6 +77,8 @@ static int find_position(struct client_mutex *mutex, struct ms_err *err)
         client_watcher_fini(&mutex->watcher);
         client_watcher_init(&mutex->watcher, mutex->client,
                             query_key(queue->at[queue->count - 1].key), page.revision + 1);
+        /* The lease is not renewed while a connection is opened. */
+        mutex->watcher.shares_connection = true;
         records_fini(&mutex->queue);
         mutex->queue = page.records;
         return rc;

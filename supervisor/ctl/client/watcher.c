@@ -53,7 +53,7 @@ static void schedule_check(struct client_watcher *watcher)
         ms_clock_add_ms(ms_clock_now(), MIN(watcher->client->options.timeout_ms / 2, IDLE_MS_MAX));
 }
 
-/* Opens one more watch. The first one gets a new connection. */
+/* Opens one more watch. The first one gets a new connection, unless it shares the client's. */
 static int add_watch(struct client_watcher *watcher, uint64_t revision, struct ms_err *err)
 {
     struct query keys = watcher->keys;
@@ -62,6 +62,7 @@ static int add_watch(struct client_watcher *watcher, uint64_t revision, struct m
                                             .filters = {&no_puts, watcher->omits_puts ? 1 : 0},
                                             .progress_notify = true};
     const struct v3_watch_request create = {.which = V3_WATCH_CREATE, .create_request = &watch};
+    const bool is_shared = watcher->shares_connection;
     struct v3_arena arena;
     int rc;
 
@@ -69,9 +70,11 @@ static int add_watch(struct client_watcher *watcher, uint64_t revision, struct m
     MS_TRY_GOTO(out, query_resolve(&keys, &arena, err));
     watch.key = keys.request.key;
     watch.range_end = keys.request.range_end;
-    MS_TRY_GOTO(out, (watcher->watch_count == 0 ? client_begin_stream : client_add_stream)(
-                         watcher->client, watcher->channel, CLIENT_IDEMPOTENT, V3_CALL_WATCH,
-                         &create, &watcher->watches[watcher->watch_count].call, err));
+    MS_TRY_GOTO(out,
+                (watcher->watch_count == 0 && !is_shared ? client_begin_stream : client_add_stream)(
+                    watcher->client, is_shared ? watcher->client->channel : watcher->channel,
+                    CLIENT_IDEMPOTENT, V3_CALL_WATCH, &create,
+                    &watcher->watches[watcher->watch_count].call, err));
     watcher->watches[watcher->watch_count++].start_revision = revision;
 out:
     v3_arena_fini(&arena);
@@ -90,7 +93,7 @@ static int open_watch(struct client_watcher *watcher, struct ms_err *err)
 {
     close_watches(watcher, 0);
     watcher->failovers = watcher->client->failovers;
-    if (watcher->channel == NULL) {
+    if (watcher->channel == NULL && !watcher->shares_connection) {
         MS_TRY(grpc_channel_create(&watcher->client->options.tls, &watcher->channel, err));
         grpc_connection(watcher->channel)->keepalive_s = IDLE_MS_MAX / 1000;
     }

@@ -34,6 +34,11 @@ struct client_watcher {
      */
     bool request_progress;
     bool omits_puts; /* The caller sets this to receive only deletions. */
+    /*
+     * The caller sets this to watch on the client's connection, and saves the lookup and the round
+     * trips of a second one. It suits only rare changes, which pile up during the client's calls.
+     */
+    bool shares_connection;
 
     struct client *client;
     struct query keys;
