@@ -57,6 +57,29 @@ static uint32_t startup_state(struct store *store, const struct ms_raft_status *
            bit_if(raft->is_learner != 0, GATE_NEW_LEARNER);
 }
 
+/* Returns true if a majority of the voters, not counting this member, reports no problem. */
+static bool do_others_serve(const struct ms_status_page *page)
+{
+    struct ms_raft_status raft;
+    uint32_t voters = 0;
+    uint32_t serving = 0;
+
+    if (ms_status_page_read(page, true, &raft) != MS_OK ||
+        ms_clock_now().ns >= raft.health_expires_ns) {
+        return false;
+    }
+    for (uint32_t i = 0; i < raft.member_count; i++) {
+        const struct ms_status_member *member = &raft.members[i];
+
+        if (member->role == MS_MEMBER_VOTER) {
+            voters++;
+            serving += member->id != raft.self && member->health.has_report &&
+                       member->health.report.problems == 0;
+        }
+    }
+    return 2 * serving > voters;
+}
+
 uint32_t store_update_gate(struct store *store)
 {
     const struct ms_status_page *page = store->options.status_page;
@@ -75,6 +98,7 @@ uint32_t store_update_gate(struct store *store)
         bit_if(ms_status_get(&page->storaged.superseded_index) != 0, GATE_SUPERSEDED) |
         bit_if(ms_status_get(&page->storaged.seeding_index) != 0, GATE_SEEDING) |
         bit_if(is_stalled, GATE_STALLED) | bit_if(ms_outage_is_local(detected), GATE_LAGGING) |
+        bit_if(detected == MS_OUTAGE_NO_SPACE && do_others_serve(page), GATE_LEFT_BEHIND) |
         bit_if(detected == MS_OUTAGE_NO_LEADER, GATE_NO_LEADER);
     return store->gate_state;
 }

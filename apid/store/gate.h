@@ -38,6 +38,7 @@ enum gate_condition {
     GATE_SUPERSEDED,  /* another cluster has taken over */
     GATE_SEEDING,     /* a standby whose copy of the keys is incomplete */
     GATE_STALLED,     /* a worker hangs, or the disk has no space for committed entries */
+    GATE_LEFT_BEHIND, /* GATE_STALLED for lack of space, while a majority serves without it */
     GATE_LAGGING,     /* committed entries are not applied in time, or may be missing */
     GATE_NO_LEADER,   /* for several election timeouts */
     GATE_NEW_LEARNER, /* GATE_STARTED on a learner */

@@ -1,10 +1,12 @@
 """Leads a member through the states of gate_test.py, and checks that it attracts no real gRPC client."""
+import os
 import re
 import time
 
+import full_disk_test
 import gate_test
 import grpc
-from fixture import TIMEOUT_S, b64, free_ports, needs_etcd, until
+from fixture import TIMEOUT_S, Case, b64, free_ports, isolate, needs_etcd, until
 from flood import field
 
 DIVERTING = ("joining", "catching up", "restarted alone", "quarantined", "repairing", "users lost")
@@ -121,6 +123,33 @@ class Divert(gate_test.Open):
             self.kill_worker("apid")
             until(lambda: self.put(channel).exception() is None, "a new connection")
         self.assertEqual(self.diverted(), 0)
+
+
+class FullDisk(Case):
+    setUpClass = staticmethod(isolate)
+
+    def test_a_full_member_diverts_clients_only_while_the_others_can_serve(self):
+        peers = free_ports(3)
+        members = first, second, full = [full_disk_test.Member(self, number, peers, []) for number in (1, 2, 3)]
+        full.put("/joined", "")
+        full.fill()
+        until(lambda: first.put("/load", os.urandom(400_000).hex()) or "no_space" in str(self.local_status(full.socket)),
+              "a member that lags for lack of space")
+
+        def put_to(*targets):
+            target = "ipv4:" + ",".join(f"127.0.0.1:{member.port}" for member in targets)
+            return self.enterContext(grpc.insecure_channel(target, OPTIONS)).unary_unary("/etcdserverpb.KV/Put")
+
+        put = put_to(*members)
+        until(lambda: put.future(PUT, TIMEOUT_S).exception(TIMEOUT_S) is None
+              and "metastore_grpc_diverted_total 0" not in full.get("/metrics"), "a diverted call")
+        for _ in range(9):
+            put(PUT, TIMEOUT_S)
+        self.assertEqual(full.send("PUT", "/rest", "x")[0], 507)
+
+        second.fill()
+        until(lambda: first.send("PUT", "/load", os.urandom(400_000).hex())[0] == 507, "a full majority")
+        until(lambda: put_to(full).future(PUT, 2).code() == grpc.StatusCode.RESOURCE_EXHAUSTED, "the cluster's answer")
 
 
 for inherited in filter(lambda name: name.startswith("test_"), vars(gate_test.Open)):
