@@ -17,7 +17,7 @@ static const struct {
     [GATE_SUPERSEDED] = {.rejects = GATE_STREAM | GATE_RENEWAL | GATE_KEYS | GATE_HEALTH},
     [GATE_SEEDING] = {.rejects = GATE_STREAM | GATE_RENEWAL | GATE_WHOLE},
     [GATE_STALLED] = {.rejects = GATE_STREAM | GATE_HEALTH},
-    /* Clients take "no space" for the cluster's answer. An etcd member would have stopped. */
+    /* Clients take "no space" for the cluster's result. An etcd member would have stopped. */
     [GATE_LEFT_BEHIND] = {.diverts = GATE_QUORUM | GATE_ALARM},
     [GATE_LAGGING] = {.rejects = GATE_STREAM},
     [GATE_NO_LEADER] = {.rejects = GATE_NEEDS_LEADER},

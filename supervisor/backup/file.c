@@ -173,7 +173,7 @@ int backup_file_append(struct backup_file *file, const uint8_t *data, size_t len
 }
 
 /*
- * A mounted bucket uploads a file when it is closed, and may refuse to read it until then. An
+ * A mounted bucket uploads a file when it is closed, and may reject reads until then. An
  * unnamed file needs none of this, and would not survive it.
  */
 static int reopen_temporary(struct backup_file *file, struct ms_err *err)
@@ -237,7 +237,7 @@ int backup_file_publish(struct backup_file *file, const char *name, struct ms_er
     }
     /*
      * Sync the file as well as its directory, so that the file's new link count is durable. A share
-     * may refuse that to a reader.
+     * may reject that for a reader.
      */
     if ((fsync(file->fd) != 0 && errno != EBADF) || !sync_directory(file->dir_fd)) {
         rc = set_error(file, "cannot sync the directory of", err);

@@ -149,7 +149,7 @@ class FullDisk(Case):
 
         second.fill()
         until(lambda: first.send("PUT", "/load", os.urandom(400_000).hex())[0] == 507, "a full majority")
-        until(lambda: put_to(full).future(PUT, 2).code() == grpc.StatusCode.RESOURCE_EXHAUSTED, "the cluster's answer")
+        until(lambda: put_to(full).future(PUT, 2).code() == grpc.StatusCode.RESOURCE_EXHAUSTED, "the cluster's result")
 
 
 for inherited in filter(lambda name: name.startswith("test_"), vars(gate_test.Open)):
