@@ -2,6 +2,7 @@
  * Collects the conditions of this member for the gate, and turns its decisions into errors.
  */
 #include "apid/store/private.h"
+#include "common/node/quorum.h"
 
 enum ms_outage store_outage(const struct store *store)
 {
@@ -77,7 +78,7 @@ static bool do_others_serve(const struct ms_status_page *page)
                        member->health.report.problems == 0;
         }
     }
-    return 2 * serving > voters;
+    return serving >= ms_quorum(voters);
 }
 
 uint32_t store_update_gate(struct store *store)
