@@ -11,6 +11,7 @@
 #include "common/base/exit_codes.h"
 #include "common/base/log.h"
 #include "common/os/shm.h"
+#include "storaged/disk/node_dirs.h"
 #include "storaged/node/node.h"
 #include "storaged/startup/rocks_setup.h"
 #include "storaged/startup/shortage.h"
@@ -297,7 +298,9 @@ static int create_node(struct process *process, struct ms_err *err)
         ms_log_err(MS_LOG_WARN, "cannot open the storage; trying once more", err);
         rc = store_node_create(&options, &process->node, err);
     }
-    return rc == MS_ENOSPC && (options.data_was_used || options.previous_end != MS_END_NONE)
+    /* The disk can fill up before the supervisor has marked the directory as used. */
+    return rc == MS_ENOSPC && (options.data_was_used || options.previous_end != MS_END_NONE ||
+                               node_dirs_may_exist(options.config, MS_NODE_FILE_LOG_MARK))
                ? create_read_only_node(&options, &process->node, err)
                : rc;
 }

@@ -101,6 +101,17 @@ class FullDisk(Case):
     def test_space_to_open_rocksdb_but_not_to_replay_the_log(self):
         self.check_single_node(BACKENDS[-1], signal.SIGKILL, 2 << 20)
 
+    def test_a_disk_that_fills_before_the_directory_is_marked_as_used(self):
+        node = Member(self, 1, free_ports(1), BACKENDS[-1])
+        node.put("/key", "value")
+        node.stop(signal.SIGTERM)
+        identity = node.disk / "1/identity"
+        identity.write_text(identity.read_text().replace("used = yes\n", ""))
+        identity.with_suffix(".copy").unlink()
+        node.fill()
+        node.start()
+        self.assertEqual(node.get("/key"), "value")
+
     def test_a_lack_of_inodes_is_named_and_keeps_the_history(self):
         for backend in BACKENDS:
             with self.subTest(backend):
