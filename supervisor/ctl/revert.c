@@ -172,8 +172,17 @@ static int try_writes(struct revert *revert, struct ms_err *err)
     struct revert_plan *plan = &revert->plan;
     char needed[MS_DECIMAL_SIZE_BYTES];
     char spare[MS_DECIMAL_SIZE_BYTES];
+    const int rc = revert_apply_try(plan, err);
 
-    MS_TRY(revert_apply_try(plan, err));
+    if (rc != MS_OK && plan->backup_fd < 0 && message_error_has(err, "would exceed its quota")) {
+        const struct ms_err why = *err;
+
+        return ms_err_set(err, rc, 0,
+                          "%.320s; or take a backup, compact the history, and use revert or "
+                          "undelete with --from-backup and --to-revision %" PRIu64,
+                          why.text, plan->target);
+    }
+    MS_TRY(rc);
     if (revert_apply_loses_history(plan)) {
         (void)fprintf(stderr,
                       "warning: the writes do not fit beside the old values: they take %s, and "

@@ -83,7 +83,8 @@ class Limits(ApiCase):
         self.assert_unchanged(r"line 49\d: .* /49\d: .*quota", "import", stdin=as_export(pairs))
         self.ctl("import", stdin=as_export(pairs[:400]))
         deletion = self.call("kv/deleterange", key=b64("/"), range_end=b64("0"))["header"]["revision"]
-        self.assert_unchanged("quota", "undo", deletion, "--dry-run")
+        self.undo(deletion)
+        self.assertEqual(len(self.content()), 400)
         self.assertNotIn("alarms", self.call("maintenance/alarm"))
 
     def test_import_counts_on_compaction_only_for_what_it_can_free(self):

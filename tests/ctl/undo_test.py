@@ -167,6 +167,29 @@ class Undo(HistoryCase):
         self.confirm(*revert, "--from-backup=file")
         self.assertEqual(set(self.values().values()), {"a" * 40000})
 
+    def delete_most_of_the_space(self, *options):
+        """Returns the arguments that bring the keys back for a user who may touch nothing else."""
+        self.start(*options)
+        for number in range(60):
+            target = self.write({f"/app/{number:02}": os.urandom(50000).hex()})
+        self.ctl("del", "/app/", "--prefix")
+        for line in "user add u:p", "role add r", "user grant-role u r", "role grant-permission r readwrite /app/ --prefix":
+            self.ctl(*line.split())
+        self.enable()
+        self.login = "root:root-secret"
+        return "--user=u:p", "undelete", "/app/", "--to-revision", target
+
+    def test_a_deletion_of_most_of_the_quota_is_undone_without_an_alarm(self):
+        self.assertEqual(self.confirm(*self.delete_most_of_the_space("--quota-backend-bytes=7000000"))["changed"], 60)
+        self.assertEqual(self.call("maintenance/alarm", self.login).get("alarms"), None)
+
+    def test_a_deletion_of_most_of_the_memory_limit_is_undone(self):
+        self.assertEqual(self.confirm(*self.delete_most_of_the_space("--memory-limit=10M"))["changed"], 60)
+
+    def test_writes_that_exceed_a_quota_without_compaction_are_rejected(self):
+        undelete = self.delete_most_of_the_space("--quota-backend-bytes=7000000", "--history=0")
+        self.assert_rejected(FAILED, "take a backup, compact the history", *undelete, "--dry-run")
+
     def test_bad_input_changes_nothing(self):
         self.start()
         for _ in range(7):

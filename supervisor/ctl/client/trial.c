@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "common/base/ascii.h"
+#include "common/base/clock.h"
 
 #define BATCH_BYTES ((size_t)1 << 20)
 
@@ -16,6 +17,9 @@
 #define VERSION_BYTES   56
 #define LEASE_BYTES     64
 #define ADMISSION_BYTES 200
+
+#define PACE_PAUSE_MS   50
+#define PACE_TIMEOUT_MS 60000
 
 int client_trial_blame(struct ms_bytes key, uint64_t line, struct ms_err *err)
 {
@@ -52,12 +56,10 @@ static int read_space(struct client_trial *trial, struct ms_err *err)
     return rc == MS_EPERM ? MS_OK : rc; /* etcd may show its status only to root. */
 }
 
-/*
- * Returns true if the node is known to have no quota. It then reports its engine's capacity as one,
- * and compacts the history before it rejects a write.
- */
-static bool compacts_for_space(struct client *client)
+/* Returns true if the node is known to compact its history when the writes need that space. */
+static bool compacts_for_space(struct client_trial *trial)
 {
+    struct client *client = trial->client;
     const struct v3_cluster_status_response *status;
     struct ms_err ignored;
 
@@ -66,12 +68,53 @@ static bool compacts_for_space(struct client *client)
         return false;
     }
     status = client->response.fields;
+    /* Without a quota, the node reports its engine's capacity as one, and makes puts wait. */
     for (size_t i = 0; i < status->options.count; i++) {
-        if (ms_bytes_equal_text(status->options.items[i].name, "quota-backend-bytes")) {
-            return ms_bytes_equal_text(status->options.items[i].value, "0");
+        if (ms_bytes_equal_text(status->options.items[i].name, "quota-backend-bytes") &&
+            ms_bytes_equal_text(status->options.items[i].value, "0")) {
+            return true;
         }
     }
-    return false;
+    if (trial->can_pace && status->node != NULL && status->node->history != NULL) {
+        const uint64_t limit_bytes = status->node->history->limit_bytes;
+        const uint64_t history_bytes = MIN(status->node->history->size_bytes, trial->used_bytes);
+
+        trial->live_bytes = trial->used_bytes - history_bytes;
+        trial->needs_pacing = limit_bytes != 0 && limit_bytes < trial->quota_bytes &&
+                              trial->live_bytes < trial->quota_bytes - limit_bytes;
+    }
+    return trial->needs_pacing;
+}
+
+static uint64_t free_bytes(const struct client_trial *trial)
+{
+    return trial->quota_bytes - MIN(trial->used_bytes, trial->quota_bytes);
+}
+
+int client_trial_pace(struct client *client, const struct record *first, size_t *out,
+                      struct ms_err *err)
+{
+    const struct ms_instant deadline = ms_clock_add_ms(ms_clock_now(), PACE_TIMEOUT_MS);
+    const uint64_t overhead_bytes =
+        (uint64_t)MS_TXN_OPS_DEFAULT * (VERSION_BYTES + ADMISSION_BYTES);
+    const uint64_t first_bytes =
+        first->key.len_bytes + first->value.len_bytes + VERSION_BYTES + ADMISSION_BYTES;
+    struct client_trial trial = {.client = client};
+
+    MS_TRY(read_space(&trial, err));
+    while (!first->is_deletion && first_bytes >= free_bytes(&trial)) {
+        if (client_has_passed(deadline)) {
+            return ms_err_set(err, MS_EINVAL, 0,
+                              "the database has reached its quota or capacity of %" PRIu64
+                              " bytes; free some space, or raise the limit",
+                              trial.quota_bytes);
+        }
+        MS_TRY(client_pause(client, ms_clock_add_ms(ms_clock_now(), PACE_PAUSE_MS), err));
+        MS_TRY(read_space(&trial, err));
+    }
+    /* The reported size can lag behind, and other clients need space too. */
+    *out = MAX(free_bytes(&trial) / 4, overhead_bytes) - overhead_bytes;
+    return MS_OK;
 }
 
 static int add_space(struct client_trial *trial, const struct client_trial_write *write,
@@ -102,7 +145,7 @@ static int add_space(struct client_trial *trial, const struct client_trial_write
                      " bytes, of which it uses %" PRIu64 "; free some space, or raise the limit",
                      trial->quota_bytes, trial->used_bytes);
     (void)client_trial_blame(key, write->line, &trial->overflow);
-    if (compacts_for_space(trial->client)) {
+    if (compacts_for_space(trial)) {
         return MS_OK;
     }
     *err = trial->overflow;
@@ -124,10 +167,12 @@ static int read_live_bytes(struct client *client, struct ms_bytes prefix, uint64
 /* Fails if the writes do not fit even without history, and in place of all keys of their prefix. */
 static int check_compacted_space(const struct client_trial *trial, struct ms_err *err)
 {
-    uint64_t all_bytes = 0;
+    uint64_t all_bytes = trial->live_bytes;
     uint64_t replaced_bytes = 0;
 
-    MS_TRY(read_live_bytes(trial->client, ms_bytes_of_text(""), &all_bytes, err));
+    if (!trial->needs_pacing) {
+        MS_TRY(read_live_bytes(trial->client, ms_bytes_of_text(""), &all_bytes, err));
+    }
     MS_TRY(read_live_bytes(trial->client, trial->prefix, &replaced_bytes, err));
     if (all_bytes + trial->added_bytes < trial->quota_bytes + replaced_bytes) {
         return MS_OK;
@@ -213,6 +258,12 @@ static int flush(struct client_trial *trial, struct ms_err *err)
 
         MS_TRY(add_space(trial, &writes[i],
                          lease != 0 && (i == 0 || lease != writes[i - 1].record.lease), err));
+    }
+    if (trial->needs_pacing &&
+        trial->pending_bytes + (VERSION_BYTES + ADMISSION_BYTES) * trial->pending_count >=
+            free_bytes(trial)) {
+        *err = trial->overflow;
+        return err->status;
     }
     zeros = calloc(trial->pending_bytes, 1);
     if (zeros == NULL) {

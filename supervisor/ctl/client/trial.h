@@ -23,6 +23,7 @@ struct client_trial {
     /* The caller sets these fields, and zeroes the others. */
     struct client *client;
     bool compares_keys; /* True if each of the real writes will also compare its key. */
+    bool can_pace;      /* True if the caller heeds needs_pacing. */
 
     struct client_trial_write pending[MS_TXN_OPS_DEFAULT];
     size_t pending_count;
@@ -33,9 +34,11 @@ struct client_trial {
     uint64_t count;         /* The number of writes that added_bytes covers. */
     uint64_t added_bytes;   /* How much they add to the database size. */
     uint64_t used_bytes;    /* The database size before them. */
+    uint64_t live_bytes;    /* With needs_pacing, the part of used_bytes that is no history. */
     uint64_t quota_bytes;   /* The size at which the database is full, or 0 if that is unknown. */
     struct ms_bytes prefix; /* Owned. All of their keys start with it. */
     struct ms_err overflow; /* Names the first write for which history must be compacted. */
+    bool needs_pacing;      /* True if client_trial_pace() must precede each real transaction. */
 };
 
 /*
@@ -48,6 +51,15 @@ int client_trial_add(struct client_trial *trial, const struct record *record, ui
 
 /* Completes the trial. Returns the errors of client_trial_add(). */
 int client_trial_finish(struct client_trial *trial, struct ms_err *err);
+
+/*
+ * Waits until a put fits the quota, and sets *out to the size that a transaction of up to
+ * MS_TXN_OPS_DEFAULT puts may have. A faster writer could overtake the compaction that frees its
+ * space, and raise the NOSPACE alarm. Returns the errors of client_invoke(), or MS_EINVAL if no
+ * space is freed within a minute.
+ */
+int client_trial_pace(struct client *client, const struct record *first, size_t *out,
+                      struct ms_err *err);
 
 /* Frees the trial, in whatever state it is. */
 void client_trial_fini(struct client_trial *trial);

@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/array.h"
 #include "supervisor/ctl/client/lease.h"
@@ -118,7 +119,7 @@ bool revert_apply_loses_history(const struct revert_plan *plan)
 
 int revert_apply_try(struct revert_plan *plan, struct ms_err *err)
 {
-    struct client_trial trial = {.client = plan->client, .compares_keys = true};
+    struct client_trial trial = {.client = plan->client, .compares_keys = true, .can_pace = true};
     size_t size_bytes = 0;
     int rc;
 
@@ -134,7 +135,9 @@ int revert_apply_try(struct revert_plan *plan, struct ms_err *err)
     }
     MS_TRY_GOTO(out, client_trial_finish(&trial, err));
     plan->needed_bytes = trial.added_bytes;
-    plan->is_atomic = trial.count <= 1 || (trial.count <= BATCH_KEYS && size_bytes <= BATCH_BYTES);
+    plan->needs_pacing = trial.needs_pacing;
+    plan->is_atomic = trial.count <= 1 || (trial.count <= BATCH_KEYS && size_bytes <= BATCH_BYTES &&
+                                           !trial.needs_pacing);
     plan->hold.renew_at = ms_clock_now(); /* For the space that is left now. */
     rc = client_hold_renew(plan->client, &plan->hold, err);
 out:
@@ -175,7 +178,7 @@ static void add_write(struct transaction *txn, struct revert_step *step)
 
 /* Fills *txn with the writes from the step `next` on. */
 static void fill(struct transaction *txn, const struct revert_plan *plan, size_t next,
-                 size_t keys_max)
+                 size_t keys_max, size_t bytes_max)
 {
     size_t size_bytes = 0;
 
@@ -184,7 +187,7 @@ static void fill(struct transaction *txn, const struct revert_plan *plan, size_t
 
         if (is_write(step)) {
             size_bytes += 2 * step->wanted.key.len_bytes + step->wanted.value.len_bytes;
-            if (txn->count > 0 && size_bytes > BATCH_BYTES) {
+            if (txn->count > 0 && size_bytes > bytes_max) {
                 break;
             }
             add_write(txn, step);
@@ -265,6 +268,7 @@ int revert_apply_write(struct revert_plan *plan, struct ms_err *err)
         qsort(plan->steps, plan->count, sizeof(*plan->steps), by_creation);
     }
     for (size_t done = 0; done < plan->count;) {
+        size_t bytes_max = BATCH_BYTES;
         int rc;
 
         if (!is_write(&plan->steps[done])) {
@@ -272,7 +276,10 @@ int revert_apply_write(struct revert_plan *plan, struct ms_err *err)
             continue;
         }
         MS_TRY(client_hold_renew(plan->client, &plan->hold, err));
-        fill(&txn, plan, done, keys_max);
+        if (plan->needs_pacing) {
+            MS_TRY(client_trial_pace(plan->client, &plan->steps[done].wanted, &bytes_max, err));
+        }
+        fill(&txn, plan, done, keys_max, MIN(bytes_max, BATCH_BYTES));
         rc = send_writes(plan, &txn, err);
         if (txn.count > 1 && client_txn_is_too_large(rc, err)) {
             keys_max = txn.count / 2; /* The node has lower limits than the default. */

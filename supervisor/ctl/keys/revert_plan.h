@@ -64,6 +64,7 @@ struct revert_plan {
     struct client_hold hold;
     uint64_t needed_bytes; /* The space that the remaining writes take. */
     bool is_atomic;        /* True if they are one transaction. */
+    bool needs_pacing;     /* True if they must wait for a compaction to stay within the quota. */
     size_t other_changes;  /* The changes after the preview that no write of the plan concerns. */
     size_t written;        /* The number of keys whose writes have been acknowledged. */
     uint64_t revision;     /* The store's revision at the last check or transaction, or 0. */
