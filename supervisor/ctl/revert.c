@@ -17,13 +17,14 @@
 #include "supervisor/ctl/offline/past_keys.h"
 
 #define KUBERNETES_PREFIX "/registry/"
+#define NO_PATTERN_HINT   "; only undelete takes patterns"
 
 struct revert {
     struct command_context *ctx;
     struct revert_plan plan;
     uint64_t latest;   /* The store's revision. */
     char name[40];     /* The preview's revision, a dash, and the fingerprint of the plan. */
-    char options[128]; /* The options that apply this preview in another run. */
+    char options[160]; /* The options that apply this preview in another run. */
 };
 
 static bool has(const struct revert *revert, enum option_id id)
@@ -114,6 +115,10 @@ static int find_in_backup(struct revert *revert, struct ms_err *err)
                       "\n",
                       past.cluster_id, plan->client->known.cluster_id);
     }
+    if (!has(revert, OPTION_TO_TIME) && !has(revert, OPTION_TO_REVISION)) {
+        (void)fprintf(stderr, "target: revision %" PRIu64 ", the newest state in the backup\n",
+                      plan->target);
+    }
     return find_preview(revert, err);
 }
 
@@ -165,6 +170,63 @@ static void warn_of_skips(const struct revert_plan *plan)
                       "writes them without a lease\n",
                       lost);
     }
+}
+
+/* Points out what `undelete` leaves deleted, although the operator may expect it back. */
+static void warn_of_omissions(const struct revert_plan *plan)
+{
+    const struct selection *selection = &plan->selection;
+
+    for (size_t i = 0; i < selection->pattern_count; i++) {
+        size_t step = 0;
+
+        while (step < plan->count &&
+               !selection_matches(selection->patterns[i], plan->steps[step].wanted.key)) {
+            step++;
+        }
+        if (step == plan->count && plan->count > 0) {
+            (void)fprintf(stderr, "warning: the pattern \"%s\" brings back no key\n",
+                          selection->patterns[i]);
+        }
+        if (step == plan->count && strpbrk(selection->patterns[i], "?[{\\") != NULL) {
+            (void)fputs("warning: only * has a special meaning in a pattern\n", stderr);
+        }
+    }
+    if (plan->younger_count > 0) {
+        (void)fprintf(stderr,
+                      "warning: deleted keys that were created after revision %" PRIu64
+                      ", and need a later time: %zu\n",
+                      plan->target, plan->younger_count);
+    }
+}
+
+static bool has_star(const struct revert_plan *plan)
+{
+    const struct ms_bytes prefix = plan->selection.range.prefix;
+
+    return memchr(ms_bytes_chars(prefix), '*', prefix.len_bytes) != NULL;
+}
+
+/* Tells a prefix that is as it was from one that is probably mistyped. */
+static int explain_no_change(const struct revert_plan *plan, struct ms_err *err)
+{
+    const char *name = plan->selection.namespace_name;
+    bool is_empty = false;
+
+    if (plan->kind == REVERT_EVERYTHING) {
+        MS_TRY(revert_plan_selects_nothing(plan, &is_empty, err));
+    }
+    if (is_empty && (name != NULL || has_star(plan))) {
+        return ms_err_set(err, MS_ENOENT, 0, "no such %s exists now or at revision %" PRIu64 "%s",
+                          name != NULL ? "namespace" : "prefix", plan->target,
+                          name != NULL ? "" : NO_PATTERN_HINT);
+    }
+    if (is_empty) {
+        (void)fprintf(stderr, "warning: no matching key exists now or at revision %" PRIu64 "\n",
+                      plan->target);
+    }
+    (void)fputs("nothing to change\n", stderr);
+    return MS_OK;
 }
 
 static int try_writes(struct revert *revert, struct ms_err *err)
@@ -238,9 +300,10 @@ static void name_preview(struct revert *revert)
     }
     (void)snprintf(revert->name, sizeof(revert->name), "%" PRIu64 "-%016" PRIx64, plan->preview,
                    revert_plan_fingerprint(plan));
-    (void)snprintf(revert->options, sizeof(revert->options), "%s%s%s--confirm %s", target,
+    (void)snprintf(revert->options, sizeof(revert->options), "%s%s%s--confirm %s%s", target,
                    plan->drops_lost_leases ? "--force " : "",
-                   has(revert, OPTION_SKIP_CHANGED) ? "--skip-changed " : "", revert->name);
+                   has(revert, OPTION_SKIP_CHANGED) ? "--skip-changed " : "", revert->name,
+                   has(revert, OPTION_TO_TIME) ? " in place of --to-time" : "");
 }
 
 /* ---- the commands ---- */
@@ -274,6 +337,10 @@ static int apply(struct revert *revert, struct ms_err *err)
     MS_TRY(advise(revert, revert_apply_catch_up(plan, err), err));
     if (has(revert, OPTION_CONFIRM)) {
         MS_TRY_GOTO(report, try_writes(revert, err));
+    }
+    /* A signal leaves no chance to say this, and an age would select another revision later. */
+    if (!has(revert, OPTION_CONFIRM) && !plan->is_atomic && !revert_apply_loses_history(plan)) {
+        (void)fprintf(stderr, "if this run is interrupted, pass %s\n", revert->options);
     }
     rc = advise(revert, revert_apply_write(plan, err), err);
 report:
@@ -312,7 +379,13 @@ static int build(struct revert_plan *plan, struct ms_err *err)
                           ", which has been compacted; use revert or undelete with --from-backup",
                           plan->target);
     }
+    if (rc == MS_ENOENT && has_star(plan)) {
+        const struct ms_err why = *err;
+
+        return ms_err_set(err, rc, 0, "%.300s" NO_PATTERN_HINT, why.text);
+    }
     if (rc == MS_OK && plan->kind == REVERT_DELETIONS && plan->count == 0) {
+        warn_of_omissions(plan);
         return ms_err_set(err, MS_ENOENT, 0,
                           "no matching key that existed at revision %" PRIu64 " is missing now",
                           plan->target);
@@ -334,9 +407,9 @@ static int preview_and_apply(struct revert *revert, struct ms_err *err)
     }
     MS_TRY(show_preview(revert, err));
     warn_of_skips(&revert->plan);
+    warn_of_omissions(&revert->plan);
     if (revert->plan.count == 0) {
-        (void)fputs("nothing to change\n", stderr);
-        return MS_OK;
+        return explain_no_change(&revert->plan, err);
     }
     MS_TRY(try_writes(revert, err));
     if (has(revert, OPTION_DRY_RUN)) {
@@ -345,6 +418,21 @@ static int preview_and_apply(struct revert *revert, struct ms_err *err)
     }
     MS_TRY(ask(revert, err));
     return apply(revert, err);
+}
+
+/* Rejects a pattern that would select other keys than it does in a shell or a .gitignore. */
+static int check_pattern(const char *pattern, struct ms_err *err)
+{
+    const char *stars = strstr(pattern, "**");
+
+    if (*pattern == '\0') {
+        return ms_err_set(err, MS_EUSAGE, 0, "a PATTERN is empty; '*' matches all keys");
+    }
+    if (stars != NULL && stars[strspn(stars, "*")] != '\0') {
+        return ms_err_set(err, MS_EUSAGE, 0,
+                          "** does not match slashes; pass a pattern with * for each depth");
+    }
+    return MS_OK;
 }
 
 static int select_keys(struct revert *revert, struct ms_err *err)
@@ -369,6 +457,9 @@ static int select_keys(struct revert *revert, struct ms_err *err)
                           arguments->syntax->name, kind == REVERT_DELETIONS ? "PATTERN" : "PREFIX");
     }
     if (kind == REVERT_DELETIONS) {
+        for (size_t i = 0; i < count; i++) {
+            MS_TRY(check_pattern(arguments->operands[i], err));
+        }
         return selection_of_patterns(selection, arguments->operands, count, err);
     }
     selection->range = has(revert, OPTION_EXACT) ? query_key(key) : query_prefix(key);

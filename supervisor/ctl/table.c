@@ -24,7 +24,8 @@
     (OPTIONS_POINT | OPTION(NAMESPACE) | OPTION(FROM_BACKUP) | OPTION(BACKUP_KEY_FILE))
 
 #define PAST_HELP                                                                       \
-    "TIME is as for restore. With --confirm, pass the preview's to_revision instead.\n" \
+    "TIME is an age such as 15m, or a time such as 10:04Z or 2026-11-21T10:04+01:00.\n" \
+    "With --confirm, pass the preview's to_revision as --to-revision instead.\n"        \
     "--from-backup accepts everything that restore does. With --namespace, the\n"       \
     "operand is the API server's --etcd-prefix, and defaults to /registry.\n"
 
@@ -95,8 +96,8 @@ const struct ctl_command ctl_commands[] = {
      .run_data = ctl_deleted},
     {{"undelete", NULL, 0, ANY, "undelete PATTERN...", .options = PREVIEW_OPTIONS | PAST_OPTIONS},
      "bring back the keys that were deleted since a time",
-     "Writes the values of that time, and touches no key that exists, except a named\n"
-     "Kubernetes namespace that is still terminating. A PATTERN matches a key and\n"
+     "Writes the values of that time, and touches no key that exists, except what is\n"
+     "still terminating in a named Kubernetes namespace. A PATTERN matches a key and\n"
      "everything below it, and * stands for any text without a slash.\n" PAST_HELP PREVIEW_HELP
      "  metastorectl undelete '/tenants/*/config/' --to-time 10:04Z\n"
      "  metastorectl undelete --namespace shop --to-time 2h --from-backup /backups\n",

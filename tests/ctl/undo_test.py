@@ -1,6 +1,7 @@
 """The times of changes, and the commands deleted, undelete, undo and revert."""
 import datetime
 import itertools
+import json
 import os
 import pty
 import random
@@ -208,6 +209,14 @@ class Undo(HistoryCase):
             (USAGE, "--to-time", "undelete /"), (NOT_FOUND, "is missing", "undelete / --to-revision 4"),
             (USAGE, "lowercase", "undelete -n a/b --to-revision 4"), (USAGE, "only operand", "undelete -n a /a /b"),
             (USAGE, "--from-backup", "undelete / --to-revision 4 --series x"),
+            (USAGE, "only once", "undelete -n a -n b --to-revision 4"), (USAGE, "**", "undelete /**/a --to-revision 4"),
+            (NOT_FOUND, "only undelete takes patterns", "revert /* --to-revision 4"),
+            (NOT_FOUND, "only undelete takes patterns", "undo 4 /*"),
+            (NOT_FOUND, "no such namespace", "revert -n shpo --to-revision 4"),
+            (NOT_FOUND, "only * has a special meaning", "undelete /[a-z] --to-revision 4"),
+            (0, "no matching key exists", "revert planned --to-revision 4"), (0, "plain prefix", "deleted /*"),
+            (COMPACTED, "only from revision 3 at 20", "undelete / --to-time 1h"),
+            (FAILED, "cannot open missing", "undelete / --to-time 1h --from-backup missing"),
             (COMPACTED, "--from-backup", "undelete / --to-revision 2"), (FAILED, "missing", "revert / --from-backup missing"),
         ]:
             self.assert_rejected(status, text, *line.split())
@@ -356,6 +365,7 @@ class Undo(HistoryCase):
         self.assert_rejected(FAILED, "permission denied", "--user=u:p", "undo", "7", "/app/", "--confirm",
                              self.raw("--user=root:root-secret", "undo", "7", "/app/", "--dry-run"))
         self.assert_rejected(FAILED, "add a key or prefix that you may read", "--user=u:p", "undo", "7")
+        self.assert_rejected(FAILED, 'keys that start with "/app"', "--user=u:p", "undelete", "/app", "--to-revision=6")
         self.assertEqual(["time" in change for change in self.json("--user=u:p", "deleted", "/app/")], [True] * 4)
         self.assertEqual(self.confirm("--user=u:p", "undo", "7", "/app/a")["changed"], 3)
 
@@ -381,6 +391,7 @@ class Undelete(HistoryCase):
         for _ in range(60):
             patterns = ["".join(generator.choices("ab/*", k=generator.randint(1, 4)))
                         for _ in range(generator.randint(1, 2))]
+            patterns = [re.sub(r"\*+(?=[^*])", "*", each) for each in patterns]
             regex = "|".join(each.replace("*", "[^/]*") + ("" if each[-1] == "/" else "(/|$)") for each in patterns)
             self.assertEqual(self.planned("undelete", *patterns, "--to-revision", target),
                              [("create", key) for key in keys if re.match(regex, key)], (seed, patterns))
@@ -427,6 +438,44 @@ class Undelete(HistoryCase):
             undelete = self.previewed("undelete", "-nshop", "--to-revision", active)
             self.write({namespace: terminating})
             self.assert_rejected(CONDITION, f"{namespace} was written", *undelete)
+
+    def test_objects_that_wait_for_a_finalizer_count_as_deleted(self):
+        self.start()
+
+        def field(number, content):
+            return chr(number << 3 | 2) + chr(len(content)) + content
+
+        def protobuf(name, time=""):
+            return "k8s\0" + field(1, "") + field(2, field(1, field(1, name) + (time and field(9, "\x08" + time))))
+
+        def custom(name, time=None):
+            return json.dumps({"spec": {"deletionTimestamp": "x"}, "metadata": {"name": name, "deletionTimestamp": time}})
+
+        for resource, encode, time_text in ("claims", protobuf, "\x05"), ("example.com/carts", custom, "1970-01-01T00:00:05Z"):
+            deleted, edited, earlier, other = (f"/registry/{resource}/{path}" for path in ("shop/a", "shop/b", "shop/c", "x/a"))
+            target = self.write(dict.fromkeys((deleted, edited, other), encode("old")) | {earlier: encode("old", time_text)})
+            self.write(dict.fromkeys((deleted, earlier, other), encode("new", time_text)) | {edited: encode("new")})
+            for source in self.sources(target):
+                self.assertEqual(self.planned("undelete", "-nshop", *source), [("update", deleted)])
+        late = self.write({"/registry/namespaces/shop": protobuf("shop", "\x05") + field(3, field(1, "Terminating"))})
+        self.assert_rejected(FAILED, "as with --to-time 1970-01-01T00:00:05Z", "undelete", "-nshop", "--to-revision", late)
+
+    def test_the_preview_says_what_stays_deleted_and_how_to_continue(self):
+        self.start()
+        self.ctl("import", stdin=as_export((f"/a/{number}", "v") for number in range(129)))
+        second = int(time.time()) + 1
+        until(lambda: time.time() > second + 0.02)
+        self.write({"/a/young": "v"})
+        self.ctl("del", "/", "--prefix")
+        self.assert_rejected(USAGE, "is empty", "undelete", "", "--to-time", str(second))
+        ours, theirs = (self.enterContext(open(fd, "wb", 0)) for fd in pty.openpty())
+        ours.write(b"y\n")
+        printed = subprocess.run((CTL, "undelete", "/a", "/typo", f"--to-time={second}"), env=self.env, stdin=theirs,
+                                 capture_output=True, text=True, check=True, timeout=60).stderr
+        self.assertEqual(re.findall('"(.*)" brings back no key', printed), ["/typo"])
+        self.assertIn("need a later time: 1\n", printed)
+        options, = re.findall("if this run is interrupted, pass (.*) in place of --to-time", printed)
+        self.assertEqual(self.raw("undelete", "/a", "/typo", *options.split()), "0")
 
     def test_keys_come_back_in_the_order_of_their_creation(self):
         self.start("--max-txn-ops=2")

@@ -140,6 +140,7 @@ static void select_key(struct ms_bytes input)
     selection_fini(&selection);
     if (selection_of_namespace(&selection, text, "a", NULL) == MS_OK) {
         (void)selection_has(&selection, input);
+        (void)selection_awaits_deletion(&selection, &(struct record){.key = line, .value = input});
     }
     selection_fini(&selection);
     free(text);

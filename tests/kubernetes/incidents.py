@@ -1,4 +1,4 @@
-"""Recovers a deleted namespace in three ways, and finds the resource that floods the store."""
+"""Recovers a deleted namespace in four ways, and finds the resource that floods the store."""
 import json
 import os
 import pty
@@ -133,6 +133,36 @@ def undelete_namespace(source):
     return f"{len(before)} objects are back, and the controllers continue"
 
 
+def undelete_terminating_namespace():
+    """Finalizers keep a built-in and a custom object, and therefore the namespace, from vanishing."""
+    paths = f"{SHOP}/configmaps/settings", f"{CARTS}/cart"
+
+    def set_finalizers(*names):
+        for path in paths:
+            api.call("PATCH", path, {"metadata": {"finalizers": names}}, "application/merge-patch+json")
+
+    def terminating():
+        return ["deletionTimestamp" in api.call("GET", path)["metadata"] for path in paths]
+
+    set_finalizers("example.com/hold")
+    second = int(time.time()) + 1
+    wait_for("the next second begins", lambda: time.time() > second + 0.02)
+    deleted_at = api.call("DELETE", SHOP)["metadata"]["deletionTimestamp"]
+    wait_for("only those objects are left", lambda: all(terminating()) and len(objects()) == len(paths))
+    stop("kube-controller-manager")
+    undelete = ENDPOINT, "undelete", "--namespace=shop"
+    wait_for("the deletion is in the past", lambda: time.time() > second + 3)
+    late = subprocess.run([METASTORECTL, *undelete, "--to-time=0s"], capture_output=True, text=True, check=False)
+    assert f"--to-time {deleted_at}" in late.stderr, late.stderr
+    preview = json.loads(run(METASTORECTL, "--json", *undelete, f"--to-time={deleted_at}", "--dry-run").splitlines()[-1])
+    run(METASTORECTL, *undelete, f"--to-revision={preview['to_revision']}", f"--confirm={preview['confirm']}")
+    assert not any(terminating()), "an object is still terminating"
+    set_finalizers()
+    start_controllers()
+    wait_for_pods(PODS)
+    return f"{len(objects())} objects are active"
+
+
 def restore_deleted_namespace():
     before, deleted_at = delete_namespace()
     last_revision = wait_until_archived()
@@ -169,4 +199,4 @@ def find_flood():
 
 
 main(startup, create_namespace, (undelete_namespace, "history"), (undelete_namespace, "archive"),
-     restore_deleted_namespace, find_flood)
+     undelete_terminating_namespace, restore_deleted_namespace, find_flood)

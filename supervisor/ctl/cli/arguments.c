@@ -100,6 +100,9 @@ static int add_option(struct arguments *arguments, char *const argv[], int *at, 
     if (id == OPTION_END) {
         return ms_err_set(err, MS_EUSAGE, 0, "unknown option %.64s", argv[*at]);
     }
+    if (options_row(id)->is_unique && arguments_has(arguments, id)) {
+        return ms_err_set(err, MS_EUSAGE, 0, "%s can be given only once", options_row(id)->flag);
+    }
     wants_value = options_row(id)->metavar[0] != '\0';
     if (wants_value && value == NULL) {
         value = argv[++*at];

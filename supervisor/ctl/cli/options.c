@@ -16,7 +16,7 @@ static const struct option_row rows[OPTION_END] = {
                            .excludes = OPTION(PREFIX), .command = "role"},
     [OPTION_EXACT] = {"--exact", "", .help = "match only this key, not a prefix"},
     [OPTION_NAMESPACE] = {"--namespace", "NAME", "this Kubernetes namespace and its objects", 'n',
-                          .excludes = OPTION(EXACT)},
+                          .is_unique = true, .excludes = OPTION(EXACT)},
     [OPTION_REVISION] = {"--revision", "N", "read at revision N", POSITIVE},
     [OPTION_SINCE_TIME] = {"--since", "TIME", "only events at or after TIME", .command = "events"},
     [OPTION_UNTIL] = {"--until", "TIME", .help = "only events at or before TIME"},

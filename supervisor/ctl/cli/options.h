@@ -166,6 +166,7 @@ struct option_row {
     uint64_t max; /* Largest allowed number, or 0 if the value is not numeric. */
     enum option_value value;
     bool is_list;
+    bool is_unique;      /* If true, a second use is an error, instead of replacing the first. */
     option_set excludes; /* Set of options that cannot be combined with this option. */
     enum option_credential credential;
     /*

@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "common/base/array.h"
+#include "common/base/ascii.h"
 #include "common/base/clock.h"
 #include "supervisor/ctl/cli/time_order.h"
 #include "supervisor/ctl/client/watcher.h"
@@ -19,10 +20,17 @@ int client_history_extend(struct client_history *history, struct ms_err *err)
     const struct v3_range_request request = {.key = query_first_key(&history->keys),
                                              .count_only = true};
     const int rc = client_invoke(history->client, CLIENT_IDEMPOTENT, V3_CALL_RANGE, &request, err);
+    char shown[200];
 
-    /* Without an operand, the commands cover all keys, which few users may read. */
-    if (rc != MS_OK && message_error_has(err, "permission denied")) {
-        return ms_err_set(err, rc, 0, "permission denied; add a key or prefix that you may read");
+    if (rc != MS_OK && message_error_has(err, "permission denied") && history->keys.is_prefix) {
+        /* Without an operand, the commands cover all keys, which few users may read. */
+        return history->keys.prefix.len_bytes == 0
+                   ? ms_err_set(err, rc, 0,
+                                "permission denied; add a key or prefix that you may read")
+                   : ms_err_set(
+                         err, rc, 0,
+                         "permission denied; you must be allowed to read all keys that start with \"%s\"",
+                         ms_ascii_copy(shown, sizeof(shown), history->keys.prefix, '?'));
     }
     MS_TRY(rc);
     history->last = message_header_revision(message_header(&history->client->response));
@@ -289,6 +297,15 @@ static int find_revision(struct time_order *order, uint64_t time_s, uint64_t cur
         } else {
             after = MIN(after, order->readings[i].first_revision);
         }
+    }
+    if (before + 1 != after && order->count > 0 && order->readings[0].first_revision == after) {
+        char time[MS_CLOCK_TIME_BYTES];
+
+        return ms_err_set(err, MS_ECOMPACTED, 0,
+                          "the history has times only from revision %" PRIu64
+                          " at %s; earlier ones are compacted or unknown; use a later time, "
+                          "--from-backup or --to-revision",
+                          after, ms_clock_format_time(order->readings[0].time_s, time));
     }
     if (before + 1 != after) {
         return ms_err_set(err, MS_ECOMPACTED, 0,

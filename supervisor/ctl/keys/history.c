@@ -134,6 +134,11 @@ int ctl_deleted(struct command_context *ctx, struct ms_err *err)
         (void)fprintf(stderr, "deletions before revision %" PRIu64 " have been compacted\n",
                       oldest);
     }
+    if (changes.count == 0 && ctx->arguments->operand_count > 0 &&
+        strchr(ctx->arguments->operands[0], '*') != NULL) {
+        (void)fputs("warning: deleted takes a plain prefix, in which * has no special meaning\n",
+                    stderr);
+    }
     rc = show_deletions(&listing, &changes, err);
 out:
     records_fini(&changes);

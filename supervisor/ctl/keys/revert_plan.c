@@ -62,6 +62,14 @@ static const struct record *find_change(const struct records *changes, const str
                : NULL;
 }
 
+/* Returns true if Kubernetes has begun to delete the key's object since the target. */
+static bool is_being_deleted(const struct revert_plan *plan, const struct record *wanted,
+                             const struct record *current)
+{
+    return selection_awaits_deletion(&plan->selection, current) &&
+           !selection_awaits_deletion(&plan->selection, wanted);
+}
+
 /* Returns false if the plan has nothing to say about the key. */
 static bool is_concerned(const struct revert_plan *plan, const struct record *wanted,
                          const struct record *current)
@@ -72,7 +80,7 @@ static bool is_concerned(const struct revert_plan *plan, const struct record *wa
     /* A key that has been created again gets a step, so that the preview shows it as skipped. */
     return plan->kind != REVERT_DELETIONS ||
            (!wanted->is_deletion && (current->create_revision != wanted->create_revision ||
-                                     selection_is_terminating(&plan->selection, current)));
+                                     is_being_deleted(plan, wanted, current)));
 }
 
 static int decide(const struct builder *builder, struct revert_step *step,
@@ -81,7 +89,7 @@ static int decide(const struct builder *builder, struct revert_step *step,
     const struct revert_plan *plan = builder->plan;
 
     if (plan->kind == REVERT_DELETIONS && !current->is_deletion &&
-        !selection_is_terminating(&plan->selection, current)) {
+        !is_being_deleted(plan, &step->wanted, current)) {
         step->action = REVERT_SKIP;
         step->has_changed = true;
     } else if (step->has_lost_lease && !plan->drops_lost_leases) {
@@ -100,6 +108,18 @@ static int decide(const struct builder *builder, struct revert_step *step,
     return MS_OK;
 }
 
+static int reject_terminating(const struct record *wanted, struct ms_err *err)
+{
+    char time[MS_CLOCK_TIME_BYTES];
+    const bool has_time = selection_read_deletion_time(wanted->value, time);
+
+    return ms_err_set(err, MS_EINVAL, 0,
+                      "%.200s was already terminating at revision %" PRIu64
+                      "; choose a time before its deletion began%s%s",
+                      ms_bytes_chars(wanted->key), wanted->mod_revision,
+                      has_time ? ", as with --to-time " : "", has_time ? time : "");
+}
+
 /* If the key needs a step, takes *wanted and zeroes it. */
 static int add_step(struct builder *builder, struct record *wanted, const struct record *current,
                     struct ms_err *err)
@@ -108,11 +128,10 @@ static int add_step(struct builder *builder, struct record *wanted, const struct
     struct revert_step step = {.wanted = *wanted, .mod_revision = current->mod_revision};
 
     if (selection_is_terminating(&plan->selection, wanted)) {
-        return ms_err_set(err, MS_EINVAL, 0,
-                          "%.200s was already terminating at revision %" PRIu64
-                          "; choose a time before its deletion began",
-                          ms_bytes_chars(wanted->key), wanted->mod_revision);
+        return reject_terminating(wanted, err);
     }
+    plan->younger_count += plan->kind == REVERT_DELETIONS && wanted->is_deletion &&
+                           current->is_deletion && find_change(&builder->changes, wanted) != NULL;
     if (is_concerned(plan, wanted, current)) {
         MS_TRY(client_lease_has_ended(plan->client, &builder->leases, wanted->lease,
                                       &step.has_lost_lease, err));
@@ -167,11 +186,14 @@ static int read_history(struct builder *builder, struct ms_err *err)
     struct revert_plan *plan = builder->plan;
     const bool is_undo = plan->kind == REVERT_ONE_REVISION;
     const struct records *namespaces = &plan->selection.namespaces;
+    /* Kubernetes begins to delete an object with a put. */
+    const bool omits_puts =
+        plan->kind == REVERT_DELETIONS && plan->selection.namespace_name == NULL;
     struct client_history history = {.client = plan->client,
                                      .keys = plan->selection.range,
                                      .first = plan->target + 1,
                                      .last = is_undo ? plan->target + 1 : plan->preview,
-                                     .omits_puts = plan->kind == REVERT_DELETIONS,
+                                     .omits_puts = omits_puts,
                                      .progress = plan->progress};
     const struct v3_range_request old = {.key = query_first_key(&history.keys),
                                          .revision = (int64_t)plan->target,
@@ -272,6 +294,23 @@ out:
 }
 
 /* ---- the result ---- */
+
+int revert_plan_selects_nothing(const struct revert_plan *plan, bool *out, struct ms_err *err)
+{
+    const struct selection *selection = &plan->selection;
+    struct query query = selection->namespace_name != NULL
+                             ? query_key(selection->namespaces.at->key)
+                             : selection->range;
+    struct page page = {0};
+    int rc;
+
+    query.request.revision = (int64_t)plan->preview;
+    query.request.count_only = true;
+    rc = scan_page(plan->client, query, &page, err);
+    *out = page.total == 0;
+    records_fini(&page.records);
+    return rc;
+}
 
 /* The hash is cryptographic, because other users choose the keys and the ids of leases. */
 uint64_t revert_plan_fingerprint(const struct revert_plan *plan)

@@ -4,11 +4,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/ascii.h"
+#include "common/v3/proto.h"
+
 #define NAMESPACES "/namespaces/"
 
 /* ---- patterns ---- */
 
-static bool matches(const char *pattern, struct ms_bytes key)
+bool selection_matches(const char *pattern, struct ms_bytes key)
 {
     const char *next = pattern;
     const char *after_star = NULL;
@@ -120,6 +123,72 @@ bool selection_is_terminating(const struct selection *selection, const struct re
            memmem(ms_bytes_chars(value), value.len_bytes, phase, strlen(phase)) != NULL;
 }
 
+/* Replaces *message with one of its fields. Returns false if it has none with that number. */
+static bool enter_field(struct ms_bytes *message, uint64_t number, uint64_t *integer)
+{
+    struct v3_proto_field field;
+
+    while (v3_proto_next_field(message, &field)) {
+        if (field.number == number) {
+            *message = field.bytes;
+            *integer = field.integer;
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool read_json_deletion_time(struct ms_bytes value, char out[static MS_CLOCK_TIME_BYTES])
+{
+    static constexpr char name[] = "deletionTimestamp";
+    json_t *object = memmem(ms_bytes_chars(value), value.len_bytes, name, strlen(name)) != NULL
+                         ? json_loadb(ms_bytes_chars(value), value.len_bytes, JSON_ALLOW_NUL, NULL)
+                         : NULL;
+    const char *time =
+        json_string_value(json_object_get(json_object_get(object, "metadata"), name));
+    const bool has_time = time != NULL;
+
+    if (has_time) {
+        (void)ms_ascii_copy(out, MS_CLOCK_TIME_BYTES, ms_bytes_of_text(time), '?');
+    }
+    json_decref(object);
+    return has_time;
+}
+
+bool selection_read_deletion_time(struct ms_bytes value, char out[static MS_CLOCK_TIME_BYTES])
+{
+    /* The fields of Kubernetes' Unknown, of any object, of ObjectMeta and of Time. */
+    enum {
+        RAW = 2,
+        METADATA = 1,
+        DELETION_TIMESTAMP = 9,
+        SECONDS = 1
+    };
+    static constexpr char magic[] = "k8s";
+    uint64_t time_s = 0;
+
+    if (value.len_bytes < sizeof(magic) || memcmp(value.data, magic, sizeof(magic)) != 0) {
+        return read_json_deletion_time(value, out);
+    }
+    value = ms_bytes_of(value.data + sizeof(magic), value.len_bytes - sizeof(magic));
+    if (!enter_field(&value, RAW, &time_s) || !enter_field(&value, METADATA, &time_s) ||
+        !enter_field(&value, DELETION_TIMESTAMP, &time_s) ||
+        !enter_field(&value, SECONDS, &time_s)) {
+        return false;
+    }
+    (void)ms_clock_format_time(time_s, out);
+    return true;
+}
+
+bool selection_awaits_deletion(const struct selection *selection, const struct record *version)
+{
+    char time[MS_CLOCK_TIME_BYTES];
+
+    return selection_is_terminating(selection, version) ||
+           (selection->namespace_name != NULL &&
+            selection_read_deletion_time(version->value, time));
+}
+
 /* ---- any selection ---- */
 
 bool selection_has(const struct selection *selection, struct ms_bytes key)
@@ -138,7 +207,7 @@ bool selection_has(const struct selection *selection, struct ms_bytes key)
                                selection->namespace_name);
     }
     for (size_t i = 0; i < selection->pattern_count; i++) {
-        if (matches(selection->patterns[i], key)) {
+        if (selection_matches(selection->patterns[i], key)) {
             return true;
         }
     }

@@ -8,6 +8,7 @@
 #ifndef METASTORE_SUPERVISOR_CTL_KEYS_SELECTION_H
 #define METASTORE_SUPERVISOR_CTL_KEYS_SELECTION_H
 
+#include "common/base/clock.h"
 #include "supervisor/ctl/client/query.h"
 #include "supervisor/ctl/client/record.h"
 
@@ -19,6 +20,9 @@ struct selection {
     const char *namespace_name;
     struct records namespaces; /* The keys of the Kubernetes namespaces that it names. Owned. */
 };
+
+/* Returns true if a pattern matches a key. */
+bool selection_matches(const char *pattern, struct ms_bytes key);
 
 /* Selects the keys that match any of one or more patterns. Returns MS_ENOMEM. */
 int selection_of_patterns(struct selection *out, char *const *patterns, size_t count,
@@ -39,6 +43,15 @@ bool selection_names_namespace(const struct selection *selection, struct ms_byte
 
 /* Returns true if a version is of a named namespace whose deletion has begun. */
 bool selection_is_terminating(const struct selection *selection, const struct record *version);
+
+/*
+ * Returns true if a version is terminating, or if the selection is a namespace and the version is
+ * of an object that only waits for a finalizer or a grace period.
+ */
+bool selection_awaits_deletion(const struct selection *selection, const struct record *version);
+
+/* If a value is a Kubernetes object whose deletion has begun, writes when, and returns true. */
+bool selection_read_deletion_time(struct ms_bytes value, char out[static MS_CLOCK_TIME_BYTES]);
 
 /* Frees the selection, even after an error. */
 void selection_fini(struct selection *selection);

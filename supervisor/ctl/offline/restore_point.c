@@ -1,10 +1,12 @@
 #include "supervisor/ctl/offline/restore_point.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <sys/stat.h>
 
 #include "common/ipc/time_span.h"
 #include "common/os/file.h"
@@ -434,9 +436,14 @@ static int open_state(struct search *search, struct source *source, struct ms_er
 
 static int reject_point(const char *name, struct ms_err *err)
 {
-    return ms_err_set(
-        err, MS_EINVAL, 0,
-        "a point in time needs one directory or S3 prefix with backups, and %s is none", name);
+    struct stat file = {0};
+
+    if (!s3_is_url(name) && stat(name, &file) != 0) {
+        return ms_err_set(err, MS_EINVAL, errno, "cannot open %s", name);
+    }
+    return ms_err_set(err, MS_EINVAL, 0,
+                      "a point in time needs one directory or S3 prefix with backups, and %s %s",
+                      name, S_ISREG(file.st_mode) ? "is a single file" : "is not one");
 }
 
 int restore_point_open(struct restore_source_env *env, char *const names[], int count,
