@@ -12,6 +12,7 @@
 
 #include "common/base/decimal.h"
 #include "common/os/file.h"
+#include "supervisor/ctl/cli/signals.h"
 #include "supervisor/ctl/cli/target_time.h"
 #include "supervisor/ctl/keys/revert_apply.h"
 #include "supervisor/ctl/offline/past_keys.h"
@@ -246,13 +247,14 @@ static int try_writes(struct revert *revert, struct ms_err *err)
     }
     MS_TRY(rc);
     if (revert_apply_loses_history(plan)) {
-        (void)fprintf(stderr,
-                      "warning: the writes do not fit beside the old values: they take %s, and "
-                      "after %s the cluster compacts revision %" PRIu64
-                      ". An interruption would lose the rest. To be safe, take a backup first, and "
-                      "pass it to --from-backup.\n",
-                      ms_decimal_format_size(plan->needed_bytes, needed),
-                      ms_decimal_format_size(plan->hold.spare_bytes, spare), plan->target);
+        (void)fprintf(
+            stderr,
+            "warning: the writes do not fit beside the old values: they take %s, and "
+            "after %s the cluster compacts revision %" PRIu64
+            ". Killing this command would lose the rest. To be safe, take a backup first, and "
+            "pass it to --from-backup.\n",
+            ms_decimal_format_size(plan->needed_bytes, needed),
+            ms_decimal_format_size(plan->hold.spare_bytes, spare), plan->target);
     }
     return MS_OK;
 }
@@ -328,6 +330,21 @@ static int advise(const struct revert *revert, int status, struct ms_err *err)
                             why.text, plan->written, revert->options);
 }
 
+static int prepare_for_interruption(const struct revert *revert, struct ms_err *err)
+{
+    int signal_fd;
+
+    if (revert_apply_loses_history(&revert->plan)) {
+        MS_TRY(ctl_signals_open(&signal_fd, err));
+        ms_file_close(signal_fd); /* The signals stay blocked. */
+        (void)fputs("this run cannot be repeated, so it ignores Ctrl-C\n", stderr);
+    } else if (!has(revert, OPTION_CONFIRM) && !revert->plan.is_atomic) {
+        /* A signal leaves no chance to say this, and an age selects another revision later. */
+        (void)fprintf(stderr, "if this run is interrupted, pass %s\n", revert->options);
+    }
+    return MS_OK;
+}
+
 static int apply(struct revert *revert, struct ms_err *err)
 {
     struct revert_plan *plan = &revert->plan;
@@ -338,10 +355,7 @@ static int apply(struct revert *revert, struct ms_err *err)
     if (has(revert, OPTION_CONFIRM)) {
         MS_TRY_GOTO(report, try_writes(revert, err));
     }
-    /* A signal leaves no chance to say this, and an age would select another revision later. */
-    if (!has(revert, OPTION_CONFIRM) && !plan->is_atomic && !revert_apply_loses_history(plan)) {
-        (void)fprintf(stderr, "if this run is interrupted, pass %s\n", revert->options);
-    }
+    MS_TRY_GOTO(report, prepare_for_interruption(revert, err));
     rc = advise(revert, revert_apply_write(plan, err), err);
 report:
     progress_end(plan->progress);

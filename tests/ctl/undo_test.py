@@ -6,6 +6,7 @@ import os
 import pty
 import random
 import re
+import signal
 import subprocess
 import time
 
@@ -183,6 +184,23 @@ class Undo(HistoryCase):
     def test_a_deletion_of_most_of_the_quota_is_undone_without_an_alarm(self):
         self.assertEqual(self.confirm(*self.delete_most_of_the_space("--quota-backend-bytes=7000000"))["changed"], 60)
         self.assertEqual(self.call("maintenance/alarm", self.login).get("alarms"), None)
+
+    def test_a_run_that_cannot_be_repeated_outlasts_signals_and_a_lost_response(self):
+        undelete = self.previewed(*self.delete_most_of_the_space("--quota-backend-bytes=7000000"))
+        calls = itertools.count()
+
+        def interrupt():
+            if next(calls) == 9:
+                for number in signal.SIGINT, signal.SIGHUP, signal.SIGTERM:
+                    command.send_signal(number)
+
+        with proxy(self.node, True, None, skip=9, on_call=interrupt) as url:
+            command = self.enterContext(Process((CTL, "-e", url, *undelete), env=self.env, stdout=subprocess.DEVNULL,
+                                                stderr=subprocess.DEVNULL))
+            self.addCleanup(command.kill)
+            self.assertEqual(command.wait(60), 0)
+        self.assertGreater(next(calls), 10)
+        self.assertEqual(len(self.json("--user=u:p", "list", "/app/")), 60)
 
     def test_a_deletion_of_most_of_the_memory_limit_is_undone(self):
         self.assertEqual(self.confirm(*self.delete_most_of_the_space("--memory-limit=10M"))["changed"], 60)

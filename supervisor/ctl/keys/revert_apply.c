@@ -13,6 +13,10 @@
 #define BATCH_BYTES ((size_t)1 << 20)
 static_assert(BATCH_KEYS <= CLIENT_VERSIONS_MAX, "one call reads the keys of a transaction");
 
+/* How long a run that cannot be repeated waits for the cluster, and how often it tries. */
+#define OUTAGE_MS       600000
+#define OUTAGE_PAUSE_MS 500
+
 static bool is_write(const struct revert_step *step)
 {
     return step->action < REVERT_SKIP;
@@ -255,10 +259,31 @@ static int by_creation(const void *one, const void *other)
     return order != 0 ? order : ms_bytes_compare(a->key, b->key);
 }
 
+/* Sends one transaction, from the step `next` on. Lowers *keys_max if it is too large. */
+static int write_some(struct revert_plan *plan, size_t next, size_t *keys_max, struct ms_err *err)
+{
+    size_t bytes_max = BATCH_BYTES;
+    struct transaction txn;
+    int rc;
+
+    MS_TRY(client_hold_renew(plan->client, &plan->hold, err));
+    if (plan->needs_pacing) {
+        MS_TRY(client_trial_pace(plan->client, &plan->steps[next].wanted, &bytes_max, err));
+    }
+    fill(&txn, plan, next, *keys_max, MIN(bytes_max, BATCH_BYTES));
+    rc = send_writes(plan, &txn, err);
+    if (txn.count > 1 && client_txn_is_too_large(rc, err)) {
+        *keys_max = txn.count / 2; /* The node has lower limits than the default. */
+        return MS_OK;
+    }
+    return rc;
+}
+
 int revert_apply_write(struct revert_plan *plan, struct ms_err *err)
 {
+    const bool has_only_copy = revert_apply_loses_history(plan);
+    struct ms_instant succeeded_at = ms_clock_now();
     size_t keys_max = BATCH_KEYS;
-    struct transaction txn;
 
     /*
      * Keys come back in the order of their creation, because a key may refer to older ones.
@@ -268,24 +293,23 @@ int revert_apply_write(struct revert_plan *plan, struct ms_err *err)
         qsort(plan->steps, plan->count, sizeof(*plan->steps), by_creation);
     }
     for (size_t done = 0; done < plan->count;) {
-        size_t bytes_max = BATCH_BYTES;
         int rc;
 
         if (!is_write(&plan->steps[done])) {
             done++;
             continue;
         }
-        MS_TRY(client_hold_renew(plan->client, &plan->hold, err));
-        if (plan->needs_pacing) {
-            MS_TRY(client_trial_pace(plan->client, &plan->steps[done].wanted, &bytes_max, err));
-        }
-        fill(&txn, plan, done, keys_max, MIN(bytes_max, BATCH_BYTES));
-        rc = send_writes(plan, &txn, err);
-        if (txn.count > 1 && client_txn_is_too_large(rc, err)) {
-            keys_max = txn.count / 2; /* The node has lower limits than the default. */
+        rc = write_some(plan, done, &keys_max, err);
+        /* If the lost transaction was applied, the next one fails and finds its steps done. */
+        if (has_only_copy && (rc == MS_ETIMEDOUT || rc == MS_EUNAVAILABLE) &&
+            !client_has_passed(ms_clock_add_ms(succeeded_at, OUTAGE_MS))) {
+            progress_show_keys(plan->progress, "waiting for the cluster", done, plan->count);
+            MS_TRY(
+                client_pause(plan->client, ms_clock_add_ms(ms_clock_now(), OUTAGE_PAUSE_MS), err));
             continue;
         }
         MS_TRY(rc);
+        succeeded_at = ms_clock_now();
         progress_show_keys(plan->progress, "writing", done, plan->count);
     }
     progress_end(plan->progress);

@@ -24,7 +24,10 @@ int revert_apply_try(struct revert_plan *plan, struct ms_err *err);
  */
 bool revert_apply_loses_history(const struct revert_plan *plan);
 
-/* Makes the remaining writes. Call revert_apply_catch_up() just before. Reorders the steps. */
+/*
+ * Makes the remaining writes. Call revert_apply_catch_up() just before. Reorders the steps. A run
+ * that loses the history outlasts an outage of up to ten minutes.
+ */
 int revert_apply_write(struct revert_plan *plan, struct ms_err *err);
 
 #endif
