@@ -196,8 +196,14 @@ groups:
           description: "{{ $value | humanizePercentage }} of a disk of {{ $labels.instance }} is free."
           runbook_url: deploy/docs/troubleshooting.md#space-is-running-low
 
+      # The history may fill most of the free space, and gives it back when the keys need it.
       - alert: MetastoreStoreNearlyFull
-        expr: metastore_store_bytes / (metastore_store_limit_bytes > 0) > 0.8
+        expr: |
+          metastore_store_bytes / (metastore_store_limit_bytes > 0) > 0.8
+          unless (
+            metastore_store_bytes / metastore_store_limit_bytes <= 0.9
+            and (metastore_store_bytes - metastore_history_bytes) / metastore_store_limit_bytes <= 0.8
+          )
         for: 10m
         labels: {severity: warning}
         annotations:

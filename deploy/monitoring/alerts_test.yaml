@@ -326,6 +326,26 @@ tests:
           - {labels: '{alertname="MetastoreStoreNearlyFull", instance="a"}', value: 1}
           - {labels: '{alertname="MetastoreQuotaNearlyUsed", instance="a"}', value: 1}
 
+  - name: a store is not nearly full of history that it can compact
+    interval: 1m
+    input_series:
+      - series: 'metastore_build_info{job="db", instance="a", version="0.2.0"}'
+        values: 1x60
+      - series: 'metastore_store_bytes{job="db", instance="a"}'
+        values: 87x19 91x40
+      - series: 'metastore_history_bytes{job="db", instance="a"}'
+        values: 60x60
+      - series: 'metastore_store_limit_bytes{job="db", instance="a"}'
+        values: 100x60
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 19m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 31m
+        exp_samples:
+          - {labels: '{alertname="MetastoreStoreNearlyFull", instance="a"}', value: 1}
+
   - name: only persistent write stalls are reported
     interval: 1m
     input_series:
