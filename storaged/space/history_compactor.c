@@ -60,11 +60,11 @@ static void report_forced(struct history_compactor *compactor, const struct rete
         return;
     }
     compactor->log_at = ms_clock_add_ms(input->now, HISTORY_COMPACTOR_LOG_MS);
+    /* Whoever reads the log or the event may have no permission to see the prefix. */
     ms_log(MS_LOG_WARN, "compacting history early", MS_F_STR("reason", reason),
-           MS_F_STR("prefix", prefix), MS_F_U64("compact_revision", decision.revision),
-           MS_F_U64("revision", input->revision), MS_F_U64("history_bytes", input->size->bytes),
+           MS_F_U64("compact_revision", decision.revision), MS_F_U64("revision", input->revision),
+           MS_F_U64("history_bytes", input->size->bytes),
            MS_F_U64("limit_bytes", decision.limit_bytes));
-    /* Every user may read an event, so it cannot contain the prefix. */
     ms_event_record(&shortages[decision.space].event,
                     "compacting the history early, up to revision %ju of %ju, because %s%s",
                     (uintmax_t)decision.revision, (uintmax_t)input->revision, reason,
