@@ -84,7 +84,7 @@ static bool is_disabled(const struct retention_input *input)
     return input->config->history == 0 && !input->is_standby;
 }
 
-static bool has_quota(const struct retention_input *input)
+static bool quota_is_limit(const struct retention_input *input)
 {
     return input->config->quota_bytes != 0 &&
            (input->config->history_max_bytes == 0 || input->is_standby);
@@ -114,6 +114,15 @@ static uint64_t fitting_bytes(const struct retention_input *input, uint64_t capa
     return available - (input->is_standby ? reserve / 2 : reserve);
 }
 
+/* Returns how much history fits in the quota, or UINT64_MAX if there is no quota. */
+static uint64_t quota_limit_bytes(const struct retention_input *input, uint64_t deleted)
+{
+    return input->config->quota_bytes != 0
+               ? fitting_bytes(input, input->config->quota_bytes,
+                               input->live_bytes + input->size->bytes, deleted)
+               : UINT64_MAX;
+}
+
 /* Returns the lowest of the limits that even a reader must give way to. */
 static struct retention_decision lowest_limit(const struct retention_input *input, uint64_t deleted)
 {
@@ -125,10 +134,7 @@ static struct retention_decision lowest_limit(const struct retention_input *inpu
         [RETENTION_ENGINE] =
             fitting_bytes(input, input->engine_limit_bytes, input->engine_bytes, deleted),
         [RETENTION_DISK] = MIN(input->disk_bytes, UINT64_MAX - disk_credit) + disk_credit,
-        [RETENTION_QUOTA] = has_quota(input)
-                                ? fitting_bytes(input, input->config->quota_bytes,
-                                                input->live_bytes + input->size->bytes, deleted)
-                                : UINT64_MAX,
+        [RETENTION_QUOTA] = quota_is_limit(input) ? quota_limit_bytes(input, deleted) : UINT64_MAX,
         [RETENTION_FOLLOWER] =
             input->has_full_follower ? RETENTION_FOLLOWER_FULL_BYTES : UINT64_MAX,
     };
@@ -169,7 +175,7 @@ uint64_t retention_spare_bytes(const struct retention_input *input, uint64_t old
     if (is_disabled(input)) {
         return UINT64_MAX;
     }
-    if (has_quota(input)) {
+    if (input->config->quota_bytes != 0) {
         spare = MIN(spare, spare_in(input, input->config->quota_bytes, stored, kept));
     }
     if (input->has_full_follower) {
@@ -203,6 +209,19 @@ static struct retention_decision enforce_limit(const struct retention_input *inp
     return decision;
 }
 
+/*
+ * Returns the revision up to which expired history may be compacted. Any user can be a reader, so
+ * a reader must not keep history that would raise the NOSPACE alarm.
+ */
+static uint64_t granted_hold(const struct retention_input *input, uint64_t deleted)
+{
+    const uint64_t limit_bytes = MAX(quota_limit_bytes(input, deleted), RETENTION_FLOOR_BYTES);
+
+    return quota_is_limit(input)
+               ? input->hold /* enforce_limit() overtakes it, and reports that */
+               : MAX(input->hold, history_size_compaction_target(input->size, limit_bytes));
+}
+
 struct retention_decision retention_decide(struct retention *retention,
                                            const struct retention_input *input)
 {
@@ -213,15 +232,18 @@ struct retention_decision retention_decide(struct retention *retention,
     const uint64_t revisions = input->config->history > 1 ? input->config->history : 0;
     const uint64_t slack = revisions > 0 ? revisions / 10 + 1 : 0;
     struct retention_decision decision;
+    uint64_t deleted;
     uint64_t expired;
 
     add_sample(retention, input);
-    expired = MIN(aged_revision(retention, input), input->hold);
+    expired = aged_revision(retention, input);
+    deleted = deleted_bytes(retention, input);
+    expired = MIN(expired, granted_hold(input, deleted));
     expired = input->is_standby ? 0 : MIN(expired, space_sub(input->revision, revisions));
     if (is_disabled(input)) {
         return (struct retention_decision){.limit_bytes = UINT64_MAX};
     }
-    decision = enforce_limit(input, deleted_bytes(retention, input));
+    decision = enforce_limit(input, deleted);
     if (decision.revision > input->compact_revision) {
         decision.is_forced = decision.revision > expired;
         decision.revision = MAX(decision.revision, expired);

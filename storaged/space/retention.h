@@ -3,7 +3,7 @@
  *
  * A revision is normally compacted only if three conditions hold: it is older than
  * --history-retention, it is not among the last --history revisions, and no reader on any member
- * still needs it.
+ * still needs it. A reader keeps only as much as fits in the quota.
  *
  * History is compacted earlier only if it exceeds its limit, and then only down to that limit. The
  * limit is what the scarcest kind of space can hold:

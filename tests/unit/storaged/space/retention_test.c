@@ -165,6 +165,24 @@ Test(retention, a_reader_holds_expired_history)
     cr_assert_eq(decide_after(PERIOD_MS).revision, 50);
 }
 
+Test(retention, a_reader_cannot_use_up_the_quota)
+{
+    config.history_max_bytes = INT64_MAX;
+    config.quota_bytes = 100 * MIB;
+    input.hold = 2;
+    (void)decide_after(0);
+    overwrite(68, MIB);
+    (void)decide_after(PERIOD_MS);
+    cr_assert_eq(decide_after(PERIOD_MS).revision, 0);
+    cr_assert_eq(retention_spare_bytes(&input, 0), 0);
+    overwrite(10, MIB);
+    cr_assert_geq(decide_after(0).revision, 11);
+    cr_assert_leq(decide_after(0).revision, 13); /* The sizes are kept in buckets. */
+    cr_assert_not(decide_after(0).is_forced);
+    config.history_retention_ms = 2 * PERIOD_MS;
+    cr_assert_eq(decide_after(0).revision, 0, "what has not expired stays, as in etcd");
+}
+
 Test(retention, the_option_overtakes_a_reader_only_as_far_as_necessary)
 {
     config.history_max_bytes = 40 * MIB;
