@@ -236,6 +236,7 @@ static void on_page(void *ctx, const struct store_result *result)
     const struct ms_events_page *page = result->events;
 
     hub->is_reading = false;
+    hub->repeats_for_prev = false;
     if (result->status != STORE_OK) {
         hub->retry_at = ms_clock_add_ms(ms_clock_now(), RETRY_MS);
         return;
@@ -321,7 +322,7 @@ static void read_next_page(struct watch_hub *hub)
     hub->history = (struct store_history){
         .request = {.keys = choose_filter(hub),
                     .from = hub->is_ready ? hub->next : end_of_history,
-                    .prev_kv = hub->prev_count > 0,
+                    .prev_kv = hub->prev_count > 0 || hub->repeats_for_prev,
                     .filter = is_wanted},
         .index = hub->applied + 1,
         .emit = dispatch_event,
@@ -367,8 +368,9 @@ int watch_add(struct watch_stream *stream, const struct watch_request *request, 
     if (watch == NULL) {
         return MS_EFULL;
     }
-    if ((watch->flags & WATCH_PREV_KV) != 0 && hub->prev_count == 1) {
+    if ((watch->flags & WATCH_PREV_KV) != 0 && hub->is_reading && !hub->history.request.prev_kv) {
         hub_cancel_read(hub);
+        hub->repeats_for_prev = true;
     }
     if (hub_has_passed(hub, request->from)) {
         unsynced_add(watch, request->from);

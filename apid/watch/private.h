@@ -200,6 +200,11 @@ struct watch_hub {
     struct store_history history;
     struct store_read_request read_request;
     bool is_reading;
+    /*
+     * True if the read was canceled to add previous values. It keeps them even if that watch ends,
+     * or watches that come and go could cancel every read.
+     */
+    bool repeats_for_prev;
     /* True once the `next` field has been initialized. Until then, new events cannot be read. */
     bool is_ready;
     struct ms_history_pos next; /* History position of the next event to dispatch. */

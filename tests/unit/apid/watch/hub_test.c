@@ -2,6 +2,8 @@
  * Tests the watch hub, which distributes events to all of an apid's watches. The events that each
  * watch receives are compared with the full history of a fake store.
  */
+#include <sys/param.h>
+
 #include "apid/watch/private.h"
 #include "tests/support/seed.h"
 #include "tests/unit/apid/watch/fixture.h"
@@ -47,6 +49,7 @@ struct tracked {
 static struct client clients[STREAMS];
 static struct tracked watches[WATCHES];
 static unsigned message_count; /* Number of messages received. */
+static bool is_harsh;          /* True if a random test also compacts and makes huge revisions. */
 
 static struct tracked *find_tracked(const struct client *client, int64_t id)
 {
@@ -118,6 +121,14 @@ static void on_events(void *ctx, const struct watch_message *message)
     }
 }
 
+static void forget(struct tracked *tracked)
+{
+    if (tracked->client->fragmented == tracked) {
+        tracked->client->fragmented = NULL;
+    }
+    tracked->client = NULL;
+}
+
 static void on_compacted(void *ctx, int64_t id, uint64_t compact_revision)
 {
     struct tracked *tracked = find_tracked(ctx, id);
@@ -127,10 +138,11 @@ static void on_compacted(void *ctx, int64_t id, uint64_t compact_revision)
      * Compaction has removed the values that preceded the compact revision. A watch that starts at
      * that revision and requests previous values is therefore told to restart one revision later.
      */
-    cr_assert_eq(compact_revision,
-                 fake.compact_revision + (tracked->from == fake.compact_revision &&
-                                          (tracked->flags & WATCH_PREV_KV) != 0));
-    tracked->client = NULL;
+    cr_assert(is_harsh ||
+              compact_revision == fake.compact_revision + (tracked->from == fake.compact_revision &&
+                                                           (tracked->flags & WATCH_PREV_KV) != 0));
+    cr_assert(tracked->from < compact_revision && compact_revision <= fake.compact_revision + 1);
+    forget(tracked);
     tracked->compacted = compact_revision;
 }
 
@@ -328,6 +340,21 @@ Test(hub, an_event_is_never_sent_without_its_previous_value)
     cr_assert_eq(watches[3].compacted, fake.revision + 1);
     cr_assert_null(next_of(&watches[1]));
     cr_assert_eq(watches[1].compacted + watches[2].compacted, 0, "these watches lost nothing");
+    disconnect(&clients[0]);
+}
+
+Test(hub, watches_that_come_and_go_do_not_hold_up_the_others)
+{
+    begin();
+    watch(&watches[0], &clients[0], "a", "", 0, 0);
+    settle();
+    fake_put(&fake, "a", "1");
+    for (int i = 0; i < QUIET; i++) {
+        watch(&watches[1], &clients[0], "b", "", 0, WATCH_PREV_KV);
+        cr_assert(watch_cancel(&clients[0].stream, watches[1].id));
+        run_iteration();
+    }
+    cr_assert_null(next_of(&watches[0]));
     disconnect(&clients[0]);
 }
 
@@ -675,17 +702,17 @@ static bool exists(const char *key)
     return false;
 }
 
-static void change_key(uint64_t *state, unsigned number)
+static void change_key(uint64_t *state, unsigned number, bool is_large)
 {
     /* The key names are static, because the fake store does not copy keys. */
     static char names[KEYS][12];
-    static const uint8_t large[MS_EVENTS_PAGE_BYTES / 4];
+    static const uint8_t large[MS_EVENTS_PAGE_BYTES / 2];
     char *key = names[number];
 
     (void)snprintf(key, sizeof(names[0]), "%02u", number);
     if (test_random_below(state, 4) == 0 && exists(key)) {
         fake_delete(&fake, key);
-    } else if (test_random_below(state, 100) == 0) {
+    } else if (is_large || test_random_below(state, 200) == 0) {
         fake_add(&fake, key, large, sizeof(large), false);
     } else {
         fake_put(&fake, key, "value");
@@ -695,14 +722,15 @@ static void change_key(uint64_t *state, unsigned number)
 /* Adds one revision that changes one or more keys. */
 static void change_something(uint64_t *state)
 {
-    const unsigned count = 1 + (unsigned)test_random_below(state, 3);
+    const bool is_huge = is_harsh && test_random_below(state, 30) == 0;
+    const unsigned count = is_huge ? KEYS : 1 + (unsigned)test_random_below(state, 3);
     const unsigned first = (unsigned)test_random_below(state, KEYS);
 
-    change_key(state, first);
+    change_key(state, first, is_huge);
     for (unsigned i = 1; i < count; i++) {
         struct ms_kv *kv;
 
-        change_key(state, (first + i) % KEYS);
+        change_key(state, (first + i) % KEYS, is_huge);
         kv = &fake.changes[fake.count - 1].kv;
         kv->create_revision -= kv->create_revision == kv->mod_revision;
         kv->mod_revision--;
@@ -726,24 +754,33 @@ static void begin_watch(uint64_t *state)
         return;
     }
     if (tracked->client != NULL) {
-        cr_assert(watch_cancel(&tracked->client->stream, tracked->id));
+        if (!watch_cancel(&tracked->client->stream, tracked->id)) {
+            cr_assert(is_harsh); /* It is compacted, and the message about that is still queued. */
+            return;
+        }
+        forget(tracked);
     }
     (void)snprintf(key, sizeof(key), "%02u", first);
     if (test_random_below(state, 2) == 0) {
         (void)snprintf(end, sizeof(end), "%02u", first + 1 + (unsigned)test_random_below(state, 9));
     }
     if (test_random_below(state, 3) != 0) {
-        from = 1 + test_random_below(state, fake.revision + 5);
+        from = MAX(fake.compact_revision, 1) +
+               test_random_below(state, fake.revision - fake.compact_revision + 5);
     }
     watch(tracked, client, key, end, from, flags);
+    tracked->allows_fragments = is_harsh;
 }
 
-Test(hub, every_watch_receives_exactly_its_history)
+static void run_randomly(int steps)
 {
     uint64_t state = test_seed("hub");
 
-    begin();
-    for (int step = 0; step < 6000; step++) {
+    for (int step = 0; step < steps; step++) {
+        if (is_harsh && test_random_below(&state, 100) == 0) {
+            fake.compact_revision +=
+                test_random_below(&state, fake.revision - fake.compact_revision + 1);
+        }
         switch (test_random_below(&state, 4)) {
         case 0:
             change_something(&state);
@@ -779,4 +816,18 @@ Test(hub, every_watch_receives_exactly_its_history)
     cr_assert_eq(fixture.apid.watches->watch_count, 0);
     cr_assert_eq(fixture.apid.watches->bytes, 0);
     cr_assert_eq(fixture.apid.watches->unsynced_count, 0);
+}
+
+Test(hub, every_watch_receives_exactly_its_history)
+{
+    begin();
+    run_randomly(6000);
+}
+
+Test(hub, compactions_and_huge_revisions_cause_no_gap_or_repetition)
+{
+    begin();
+    is_harsh = true;
+    fixture.apid.watches->options.catch_up_bytes_max = MESSAGE_BYTES_MAX;
+    run_randomly(2000);
 }
