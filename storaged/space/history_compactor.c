@@ -205,6 +205,7 @@ void history_compactor_run(struct history_compactor *compactor, struct ms_instan
         .hold = oldest_hold(compactor->page),
         .live_bytes = live->bytes,
         .peak_live_bytes = live->peak_bytes,
+        .tombstone_bytes = live->tombstone_bytes,
         .has_full_follower = ms_status_get(&compactor->page->raftd.has_full_follower) != 0,
         .is_leader = ms_status_page_read(compactor->page, false, &status) == MS_OK &&
                      status.role == MS_RAFT_LEADER,

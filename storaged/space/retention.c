@@ -37,8 +37,11 @@ static void add_sample(struct retention *retention, const struct retention_input
     if (retention->count < RETENTION_SAMPLES) {
         retention->count++;
     }
-    *sample_at(retention, retention->count - 1) = (struct retention_sample){
-        .at = input->now, .revision = input->revision, .peak_live_bytes = peak_bytes};
+    *sample_at(retention, retention->count - 1) =
+        (struct retention_sample){.at = input->now,
+                                  .revision = input->revision,
+                                  .peak_live_bytes = peak_bytes,
+                                  .tombstone_bytes = input->tombstone_bytes};
 }
 
 static bool has_aged(struct retention *retention, size_t position,
@@ -61,20 +64,25 @@ static uint64_t aged_revision(struct retention *retention, const struct retentio
     return has_aged(retention, 0, input) ? sample_at(retention, 0)->revision : 0;
 }
 
-/* Returns the part of the history by which the live data has recently shrunk. */
+/* Returns the part of the history by which the live data has recently shrunk, with tombstones. */
 static uint64_t deleted_bytes(struct retention *retention, const struct retention_input *input)
 {
-    uint64_t peak_bytes = 0;
+    struct retention_sample peak = {0};
+    uint64_t shrunk_bytes;
+    uint64_t tombstone_bytes;
 
     for (size_t i = retention->count; i-- > 0;) {
         const struct retention_sample *sample = sample_at(retention, i);
 
-        peak_bytes = MAX(peak_bytes, sample->peak_live_bytes);
+        peak = sample->peak_live_bytes > peak.peak_live_bytes ? *sample : peak;
         if (sample->revision <= input->compact_revision) {
             break;
         }
     }
-    return MIN(space_sub(peak_bytes, input->live_bytes), input->size->bytes);
+    shrunk_bytes = space_sub(peak.peak_live_bytes, input->live_bytes);
+    /* A tombstone is no larger than what it deletes. Any more come from keys that come and go. */
+    tombstone_bytes = MIN(space_sub(input->tombstone_bytes, peak.tombstone_bytes), shrunk_bytes);
+    return MIN(shrunk_bytes + tombstone_bytes, input->size->bytes);
 }
 
 /* ---- limits ---- */

@@ -13,8 +13,8 @@
  *   - the disk, as the engine's disk policy computes it
  *   - --history-max-bytes. Its default is no real shortage, so it never overtakes a reader.
  *
- * A delete only moves bytes from the live data to the history. These bytes need no reserve, and do
- * not count toward the default of --history-max-bytes.
+ * A delete only moves bytes from the live data to the history, and adds tombstones. These bytes
+ * need no reserve, and do not count toward the default of --history-max-bytes.
  *
  * A standby must keep all the history that its source has, so it compacts by itself only to make
  * space, even with `--history 0`. Its limits are somewhat higher than those of its source.
@@ -66,6 +66,7 @@ struct retention_sample {
     struct ms_instant at;
     uint64_t revision;
     uint64_t peak_live_bytes; /* the largest size of the live data until the next sample */
+    uint64_t tombstone_bytes; /* as in retention_input */
 };
 
 /*
@@ -88,6 +89,7 @@ struct retention_input {
     uint64_t hold; /* oldest revision that a reader needs, or UINT64_MAX if there is none */
     uint64_t live_bytes;
     uint64_t peak_live_bytes; /* the largest live_bytes since the previous decision */
+    uint64_t tombstone_bytes; /* total size of the tombstones written so far */
     uint64_t engine_bytes;    /* the engine's size, without history that is already compacted */
     uint64_t engine_limit_bytes;
     uint64_t disk_bytes; /* amount of history that fits on the disk */

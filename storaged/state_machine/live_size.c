@@ -55,6 +55,7 @@ void live_size_change(struct live_size *size, const struct engine_change *change
     const uint64_t removed = old == NULL ? 0 : overhead + old->value_bytes;
 
     size->puts += !change->tombstone;
+    size->tombstone_bytes += change->tombstone ? overhead : 0;
     if (added != removed && (size->is_complete || ms_key_compare(kv->key, kv->key_bytes, size->last,
                                                                  size->last_bytes) <= 0)) {
         size->bytes += added - removed;

@@ -27,9 +27,10 @@
 struct live_size {
     uint64_t bytes;
     uint64_t peak_bytes; /* the largest size after a change, since the reader last lowered it */
-    uint64_t puts;       /* number of puts since the size was loaded */
-    bool is_complete;    /* true once all keys have been counted */
-    bool is_stored;      /* true if the current size is saved in the engine */
+    uint64_t tombstone_bytes; /* size of the tombstones written since the size was loaded */
+    uint64_t puts;            /* number of puts since the size was loaded */
+    bool is_complete;         /* true once all keys have been counted */
+    bool is_stored;           /* true if the current size is saved in the engine */
     size_t last_bytes;
     uint8_t last[MS_KEY_BYTES_MAX]; /* last key that was counted, unless the count is complete */
 };

@@ -34,6 +34,16 @@ class Retention(ApiCase):
             self.assertEqual(self.call("kv/range", key=b64("/app/0"), revision=revision)["count"], "1")
             self.assertRegex(self.ctl("status"), r"\nhistory +since revision 1, \S+ ago; 5.3MiB of \S+\n")
 
+    def test_the_tombstones_of_small_keys_do_not_compact_their_delete(self):
+        self.start("--quota-backend-bytes=1000000")
+        for batch in range(55):
+            self.call("kv/txn", success=[{"request_put": {"key": b64(f"/app/{batch}/{n}"), "value": b64("x" * 20)}}
+                                         for n in range(100)])
+        self.call("kv/deleterange", key=b64("/app/"), range_end=b64("/app0"))
+        history = until(lambda: (h := self.history())["size_bytes"] and h)
+        self.assertGreater(history["limit_bytes"], history["size_bytes"])
+        self.assertEqual(self.call("kv/range", key=b64("/app/0/0"), revision=2)["count"], "1")
+
     def test_an_early_compaction_names_its_prefix_only_to_those_who_may_read_it(self):
         self.start("--memory-limit=16M", "--password-hash=bcrypt", "--bcrypt-cost=4")
         while not self.history()["early_compaction_seconds"]:
