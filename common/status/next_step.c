@@ -94,8 +94,7 @@ static void print_start(const struct ms_raft_status *raft, const struct ms_statu
     (void)fprintf(out, "\n  %setcd --name %s --initial-cluster-state existing --initial-cluster ",
                   start, name);
     print_list(raft, member, name, out);
-    (void)fputs(
-        "\nA node with --auto-membership needs only a list with itself and a running member.", out);
+    (void)fputs("\nWith --auto-membership, add no options, and list its URL on all nodes.", out);
 }
 
 void ms_next_step_print(const struct ms_raft_status *raft, const struct ms_status_member *member,
@@ -108,7 +107,7 @@ void ms_next_step_print(const struct ms_raft_status *raft, const struct ms_statu
         (void)fputs("has not started yet.\n", out);
         print_start(raft, member, out);
     } else if (member->health.reachability == MS_UNREACHABLE) {
-        (void)fputs("has started, but cannot be reached.", out);
+        (void)fputs("has started, and has not been reached yet.", out);
     } else if ((member->health.report.problems & MS_PROBLEMS_CANNOT_STORE) != 0) {
         (void)fputs("cannot store writes. Check its disk and its log.", out);
     } else {

@@ -16,7 +16,11 @@ class Replace(ReplaceCase):
         self.lose(self.nodes[2])
         self.assert_rejected("would break the quorum", "replace", "2")
 
-        self.replace("db3").kill()
+        interrupted = self.replace("db3")
+        advice = [interrupted.line() for _ in range(3)]
+        # A leader whose file had only some of the nodes would remove the others.
+        self.assertIn("list its URL on all nodes", advice[-1])
+        interrupted.kill()
         self.assert_rejected("the replacement is already", "replace", "db3", self.new_url())
         self.assertEqual(self.spawn(*self.nodes[2].args).status(), 0, "the old machine must not come back")
         self.assertIn("member db3 is not counted", self.ctl("top", "-e", self.node.url))
