@@ -125,8 +125,10 @@ void departures_tick(struct departures *departures)
     if (ms_status_get(&env->options.page->supervisor.wants_to_stop) == 0) {
         return;
     }
+    /* A released leader decides nothing while it finishes its requests. The next one will. */
+    departures->idle_ticks += departures_is_released(departures, env->basic.lead) ? 0 : 1;
     if (ms_status_get(may_stop) == 0 &&
-        (++departures->idle_ticks > wait_timeouts * env->election_ticks ||
+        (departures->idle_ticks > wait_timeouts * env->election_ticks ||
          ++departures->stopping_ticks > STOP_TIMEOUTS_MAX * env->election_ticks)) {
         ms_log_plain(MS_LOG_WARN, "no leader has released this member; stopping anyway");
         ms_status_set(may_stop, 1);

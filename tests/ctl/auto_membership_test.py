@@ -1,6 +1,6 @@
 """The main paths of --auto-membership. auto_membership_slow.py and declared_members_slow.py have the rest."""
 from auto_fixture import AutoCase, DeclaredCase
-from fixture import CTL, FAILED, NODE, USAGE
+from fixture import CTL, FAILED, NODE, USAGE, suspend
 
 
 class AutoMembership(AutoCase):
@@ -100,6 +100,21 @@ class DeclaredMembers(DeclaredCase):
         self.stop(2)
         self.start(3)
         self.assertEqual(self.settle(3), ids)
+        self.assert_nothing_lost()
+
+    def test_a_needed_member_outwaits_a_leader_that_is_slow_to_stop(self):
+        self.options = ["--request-timeout=4s"]
+        ids = self.create(3)
+        leader = ids.index(self.call(0, "maintenance/status")["leader"])
+        needed = 1 if leader == 2 else 2
+        suspend(self.worker(f"db-{leader}", "apid"))
+        self.terminate(leader)
+        self.wait_for_log(leader, "reason=SIGTERM")
+        self.terminate(needed)
+        self.reap(leader)
+        self.assertNotIn("stopping anyway", self.log(needed))
+        self.start(3)
+        self.reap(needed)
         self.assert_nothing_lost()
 
     def test_a_prepared_node_that_joins_again_serves_only_with_authentication(self):
