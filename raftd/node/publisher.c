@@ -230,6 +230,7 @@ static bool is_forming(const struct raftd_publisher *publisher)
     const struct raftd_env *env = publisher->env;
     const struct ms_status_page *page = env->options.page;
     size_t voters = 0;
+    uint32_t flags = 0;
 
     if (!env->config.auto_membership || ms_status_get(&page->raftd.first_read_index) != 0 ||
         ms_status_get(&page->storaged.revision) > 1) {
@@ -237,6 +238,11 @@ static bool is_forming(const struct raftd_publisher *publisher)
     }
     for (uint32_t i = 0; i < conf->member_count; i++) {
         voters += (conf->members[i].flags & MS_CONF_VOTER) != 0;
+        flags |= conf->members[i].flags;
+    }
+    /* This cluster has shrunk or moved, or has only read replicas, so no voter is on its way. */
+    if (voters == 1 && (flags & (MS_CONF_SOLE_MEMBER | MS_CONF_AUTO_PROMOTE)) == 0) {
+        return false;
     }
     return voters < ms_quorum(ms_initial_cluster_size(&env->config));
 }

@@ -45,3 +45,12 @@ class SecondCluster(DeclaredCase):
         self.start(3, 1)
         self.settle(2)
         self.assertEqual(self.request(0, "PUT", "/key", "x")[0], 204)
+
+    def test_an_empty_cluster_that_has_shrunk_does_not_wait_for_its_former_list(self):
+        self.start(2)
+        ids = self.settle(2)
+        self.eventually(lambda: self.call(0, "cluster/member/remove", ID=ids[1]))
+        self.crash(1)
+        self.stop(0)
+        self.start(2, 0)
+        self.settle(1)
