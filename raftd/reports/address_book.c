@@ -89,17 +89,22 @@ static size_t merge_address(const struct member_address *address, bool is_newer,
 }
 
 /*
- * Makes the URL that --initial-cluster lists under a member's name its fallback URL, unless the
- * membership has that URL. Unlike a process's own claim, the list cannot come from a copy.
+ * Makes the URL that --initial-cluster lists under a member's name its fallback URL. Unlike a
+ * process's own claim, the list cannot come from a copy. If it agrees with the membership, the URL
+ * of the first start is no longer tried, because a member that moved may have left a copy there.
  */
 static void merge_listed_url(const struct address_book *book, struct peers_member *contact)
 {
     const struct ms_conf_member *member = membership_find(&book->admission->conf, contact->id);
     char urls[MS_PEER_URL_BYTES];
 
-    if (member != NULL && ms_initial_cluster_urls(book->config, member->name, urls) &&
-        !ms_peer_urls_overlap(urls, member->peer_url)) {
+    if (member == NULL || !ms_initial_cluster_urls(book->config, member->name, urls)) {
+        return;
+    }
+    if (!ms_peer_urls_overlap(urls, member->peer_url)) {
         ms_peer_urls_at(urls, 0, contact->fallback_url);
+    } else if (!admission_is_joining(book->admission)) {
+        ms_peer_urls_at(member->peer_url, 1, contact->fallback_url);
     }
 }
 

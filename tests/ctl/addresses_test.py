@@ -60,6 +60,22 @@ class NewAddresses(AutoCase):
     def test_all_move_with_a_list_file(self):
         self.move("file", (3, 4, 5))
 
+    def test_a_copy_at_a_former_address_gets_no_vote(self):
+        ids = self.create("names")
+        shutil.copytree(f"{self.dir}/db-2", f"{self.dir}/db-5", ignore=shutil.ignore_patterns("*.sock"))
+        self.restart_at("names", (0, 1, 3))
+        self.assertTrue(self.call(0, "cluster/member/update", ID=ids[2], peerURLs=[self.peer[3]]))
+        self.eventually(lambda: self.peer[3] in self.members(1))
+        self.stop(1)
+        self.eventually(lambda: self.request(2, "PUT", "/owner", "moved")[0] == 204)
+        self.crash(0, 2)
+        self.start_member(1, (0, 1, 3), "names")
+        self.start_member(5, (0, 1, 2), "names")
+        self.eventually(lambda: "no member reaches this node" in self.log(5) or "became leader" in self.log(1))
+        self.start_member(0, (0, 1, 3), "names")
+        self.eventually(lambda: self.request(0, "GET", "/readyz")[0] == 200)
+        self.assertEqual(self.request(0, "GET", "/owner"), (200, b"moved"))
+
     def test_copies_with_their_own_list_get_no_quorum_beside_the_originals(self):
         self.create("names")
         for number in range(3):
