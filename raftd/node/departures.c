@@ -56,20 +56,23 @@ static void keep_waiting(struct departures *departures, node_id leader)
     const struct ms_member_report *report =
         member_reports_of(departures->reports, leader, departures->env->now);
     const struct ms_member_wait wait = report != NULL ? report->wait : (struct ms_member_wait){0};
-    const bool is_own = wait.member == departures->env->config.id;
+    const node_id self = departures->env->config.id;
+    /* The leader names one of the waiting members. Its other reasons hold for all of them. */
+    const uint64_t reason =
+        wait.reason == MS_WAIT_STOP_NOW && wait.member != self ? MS_WAIT_STOP_LIST : wait.reason;
     char text[MS_WAIT_TEXT_BYTES];
 
-    departures->wait_timeouts = wait.reason == MS_WAIT_STOP_NOW && is_own ? ELECTION_TIMEOUTS
-                                : wait.reason == MS_WAIT_STOP_QUORUM      ? RESTART_TIMEOUTS
-                                                                          : LIST_TIMEOUTS;
-    if (wait.reason >= MS_WAIT_STOP_LIST && wait.reason != departures->logged_reason &&
-        ms_wait_describe(wait, text, sizeof(text))) {
-        departures->logged_reason = wait.reason;
+    departures->wait_timeouts = reason == MS_WAIT_STOP_NOW      ? ELECTION_TIMEOUTS
+                                : reason == MS_WAIT_STOP_QUORUM ? RESTART_TIMEOUTS
+                                                                : LIST_TIMEOUTS;
+    if (reason >= MS_WAIT_STOP_LIST && reason != departures->logged_reason &&
+        ms_wait_describe((struct ms_member_wait){reason, self}, text, sizeof(text))) {
+        departures->logged_reason = reason;
         ms_log(MS_LOG_WARN, "the quorum needs this member", MS_F_STR("reason", text),
                MS_F_U64("timeout_ms",
                         departures->env->config.election_timeout_ms *
-                            (wait.reason == MS_WAIT_STOP_CATCH_UP ? STOP_TIMEOUTS_MAX
-                                                                  : departures->wait_timeouts)));
+                            (reason == MS_WAIT_STOP_CATCH_UP ? STOP_TIMEOUTS_MAX
+                                                             : departures->wait_timeouts)));
     }
 }
 
@@ -130,7 +133,8 @@ void departures_tick(struct departures *departures)
     if (ms_status_get(may_stop) == 0 &&
         (departures->idle_ticks > wait_timeouts * env->election_ticks ||
          ++departures->stopping_ticks > STOP_TIMEOUTS_MAX * env->election_ticks)) {
-        ms_log_plain(MS_LOG_WARN, "no leader has released this member; stopping anyway");
+        ms_log_plain(MS_LOG_WARN,
+                     "this member was not released within the time limit; stopping anyway");
         ms_status_set(may_stop, 1);
     }
     for (uint32_t i = 0; i < conf->member_count; i++) {
