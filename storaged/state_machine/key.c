@@ -29,6 +29,7 @@ int apply_change(struct apply_step *step, const struct engine_change *change,
     struct engine *engine = step->apply->engine;
     const uint64_t stored_bytes =
         change->kv.key_bytes + change->kv.value_bytes + HISTORY_SIZE_VERSION_BYTES;
+    struct engine_change replacing = *change;
     struct ms_kv before = {0};
     uint64_t history_bytes =
         change->tombstone ? change->kv.key_bytes + HISTORY_SIZE_VERSION_BYTES : 0;
@@ -45,7 +46,8 @@ int apply_change(struct apply_step *step, const struct engine_change *change,
     }
     live_size_change(&step->apply->live_size, change, old);
     step->apply->running_sum += state_hash_change(change);
-    MS_TRY(engine_change(engine, change, step->err));
+    replacing.old = old;
+    MS_TRY(engine_change(engine, &replacing, step->err));
     if (before.lease != 0) {
         MS_TRY(lease_table_detach(engine, &before, step->err));
         if (before.lease != change->kv.lease) {

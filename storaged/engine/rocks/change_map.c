@@ -33,6 +33,7 @@ struct rocks_change_item *rocks_change_item_create(const struct engine_change *c
     item->change.kv.key = item->data;
     item->change.kv.value = item->data + kv->key_bytes;
     item->change.kv.sub = change->sub;
+    item->change.old = NULL;
     return item;
 }
 

@@ -112,19 +112,24 @@ int rocks_engine_find(struct engine *base, const uint8_t *key, size_t key_bytes,
 }
 
 /*
- * Describes in *out the key's newest version, which the next change will supersede. Sets *exists if
+ * Describes in *out the key's newest version, which `change` will supersede. Sets *exists if
  * that version is not a tombstone.
  */
-static int find_previous(struct rocks_engine *engine, const uint8_t *key, size_t key_bytes,
+static int find_previous(struct rocks_engine *engine, const struct engine_change *change,
                          struct rocks_layout_prev *out, bool *exists, struct ms_err *err)
 {
+    const struct ms_kv *kv = &change->kv;
     struct engine_change found;
     int rc = MS_OK;
 
-    if (!was_last_lookup(engine, key, key_bytes)) {
-        rc = find_version(engine, key, key_bytes, &found, err);
+    if (change->old != NULL) {
+        engine->found.rev =
+            (struct engine_rev){.revision = change->old->mod_revision, .sub = change->old->sub};
+        engine->found.value_bytes = change->old->value_bytes;
+    } else if (!was_last_lookup(engine, kv->key, kv->key_bytes)) {
+        rc = find_version(engine, kv->key, kv->key_bytes, &found, err);
         if (rc == MS_OK) {
-            cache_lookup(engine, key, key_bytes, &found);
+            cache_lookup(engine, kv->key, kv->key_bytes, &found);
         }
     }
     *exists = !engine->found.rev.tombstone;
@@ -175,7 +180,7 @@ int rocks_engine_change(struct engine *base, const struct engine_change *change,
                           "%s: revision %llu is not newer than the existing history",
                           rocks_directory(engine->db), (unsigned long long)kv->mod_revision);
     }
-    MS_TRY(find_previous(engine, kv->key, kv->key_bytes, &prev, &existed, err));
+    MS_TRY(find_previous(engine, change, &prev, &existed, err));
     copy = rocks_change_item_create(change);
     if (copy == NULL) {
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for an engine batch");
