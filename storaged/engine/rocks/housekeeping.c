@@ -88,7 +88,8 @@ static void consider_purge(struct rocks_engine *engine)
     const struct rocks_tombstone_facts facts = {
         .now = ms_clock_now(),
         .commits = engine->commits,
-        .keys = engine->meta.meta.keys,
+        .meta = engine->meta.meta,
+        .is_vacuumed = rocks_engine_is_vacuumed(engine),
         .is_compacting = engine->compacting,
         .may_compact = engine->snapshots == 0 && !engine->has_failed &&
                        rocks_is_writable(engine->db) && !rocks_engine_is_full(engine)};
@@ -113,5 +114,28 @@ int rocks_engine_tick(struct engine *base, struct ms_err *err)
     rocks_engine_tick_counts(engine);
     MS_TRY(rocks_engine_tick_conversion(engine, err));
     consider_purge(engine);
+    return MS_OK;
+}
+
+int rocks_engine_compact_step(struct engine *base, size_t budget, bool *more, struct ms_err *err)
+{
+    struct rocks_engine *engine = (struct rocks_engine *)base;
+
+    assert(!engine->in_batch && budget > 0);
+    *more = false;
+    if (engine->snapshots == 0 && engine->old_views == 0 && !rocks_engine_is_vacuumed(engine)) {
+        MS_TRY(rocks_engine_vacuum_step(engine, budget, err));
+        *more = !engine->vacuum_done;
+        if (engine->vacuum_done) {
+            consider_purge(engine);
+        }
+        return MS_OK;
+    }
+    if (engine->splits_allowed > 0) {
+        MS_TRY(rocks_engine_count_step(engine, err));
+    } else if (rocks_engine_conversion_is_due(engine)) {
+        MS_TRY(rocks_engine_convert_step(engine, budget, err));
+    }
+    *more = rocks_engine_has_maintenance(engine);
     return MS_OK;
 }

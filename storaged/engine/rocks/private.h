@@ -470,8 +470,8 @@ int rocks_engine_change(struct engine *base, const struct engine_change *change,
 void rocks_engine_put_change(struct rocks_engine *engine, const struct engine_change *change,
                              const struct rocks_layout_prev *prev);
 
-/* Implements engine_compact_step(). */
-int rocks_engine_compact_step(struct engine *base, size_t budget, bool *more, struct ms_err *err);
+/* Runs one step of physical compaction. `budget` is as for engine_compact_step(). */
+int rocks_engine_vacuum_step(struct rocks_engine *engine, size_t budget, struct ms_err *err);
 
 /*
  * Returns true if physical compaction has finished: all data that is unreadable because of the
@@ -487,6 +487,9 @@ bool rocks_engine_is_vacuumed(const struct rocks_engine *engine);
  * data is still in the Raft log.
  */
 bool rocks_engine_has_space_to_flush(const struct rocks_engine *engine);
+
+/* Implements engine_compact_step(). */
+int rocks_engine_compact_step(struct engine *base, size_t budget, bool *more, struct ms_err *err);
 
 /* Implements engine_ops.stats. */
 void rocks_engine_stats(const struct engine *base, struct engine_stats *out);

@@ -13,7 +13,7 @@
 #define QUIET_DELETED_MIN 1024
 #define QUIET_KEYS        4
 
-/* Reads can cause the next purge only after this multiple of the duration of the last one. */
+/* A busy store pauses after a purge, for this multiple of its duration. */
 #define PAUSE_FACTOR 8
 
 static struct ms_bytes first_of(const struct rocks_tombstone_range *range)
@@ -99,12 +99,36 @@ static bool take_costliest_range(struct rocks_tombstones *tombstones, struct roc
     return is_due;
 }
 
-static bool take_column_family(struct rocks_tombstones *tombstones, uint64_t keys,
-                               struct rocks_range *out)
+/*
+ * The number of versions in the history is unknown, so it is compared with the deleted part by its
+ * number of revisions.
+ */
+static bool are_most_versions_deleted(const struct rocks_tombstones *tombstones,
+                                      const struct ms_store_meta *meta)
 {
+    return tombstones->deleted[ROCKS_LAYOUT_VERSIONS] >= MAX(ROCKS_TOMBSTONE_STEPS, meta->keys) &&
+           meta->compact_revision - tombstones->purged_to >=
+               meta->revision - meta->compact_revision;
+}
+
+static bool take_column_family(struct rocks_tombstones *tombstones,
+                               const struct rocks_tombstone_facts *facts, struct rocks_range *out)
+{
+    const bool is_quiet =
+        ms_clock_elapsed_ms(tombstones->committed_at, facts->now) >= ROCKS_TOMBSTONE_QUIET_MS;
+    const uint64_t quiet_deleted = MAX(QUIET_DELETED_MIN, facts->meta.keys / QUIET_KEYS);
+    const bool are_versions_due = facts->is_vacuumed && facts->now.ns >= tombstones->resume_at.ns &&
+                                  are_most_versions_deleted(tombstones, &facts->meta);
+
     for (size_t cf = 0; cf < ROCKS_LAYOUT_CF_COUNT; cf++) {
-        if (tombstones->deleted[cf] >= MAX(QUIET_DELETED_MIN, keys / QUIET_KEYS)) {
+        const bool is_versions = cf == ROCKS_LAYOUT_VERSIONS;
+
+        if ((is_versions && are_versions_due) ||
+            (is_quiet && tombstones->deleted[cf] >= quiet_deleted)) {
             tombstones->deleted[cf] = 0;
+            if (is_versions) {
+                tombstones->purged_to = facts->meta.compact_revision;
+            }
             *out = (struct rocks_range){.cf = cf};
             return true;
         }
@@ -135,8 +159,6 @@ static void end_purge(struct rocks_tombstones *tombstones, struct ms_instant now
 bool rocks_tombstones_decide(struct rocks_tombstones *tombstones,
                              const struct rocks_tombstone_facts *facts, struct rocks_range *out)
 {
-    bool is_quiet;
-
     if (facts->commits != tombstones->commits) {
         tombstones->commits = facts->commits;
         tombstones->committed_at = facts->now;
@@ -150,9 +172,7 @@ bool rocks_tombstones_decide(struct rocks_tombstones *tombstones,
     if (!facts->may_compact) {
         return false;
     }
-    is_quiet =
-        ms_clock_elapsed_ms(tombstones->committed_at, facts->now) >= ROCKS_TOMBSTONE_QUIET_MS;
-    if (is_quiet && take_column_family(tombstones, facts->keys, out)) {
+    if (take_column_family(tombstones, facts, out)) {
         tombstones->purged = shorten(out);
     } else if (facts->now.ns < tombstones->resume_at.ns || !take_costliest_range(tombstones, out)) {
         return false;

@@ -3,9 +3,11 @@
  *
  * An iterator steps over every tombstone until a RocksDB compaction has carried it to the last
  * level, and only a large amount of writes starts those. The engine therefore starts a manual
- * compaction of a key range in two cases:
+ * compaction of a key range in three cases:
  *
  *   - Reads of the range have spent as long on tombstones as a small compaction takes.
+ *   - Physical compaction has ended, and about half of all versions have been deleted since the
+ * last purge. The purge then rewrites no more rows than were deleted, however busy the store is.
  *   - The store is quiet, and a column family has many tombstones for the number of keys.
  *
  * RocksDB's collector that marks files with many deletions is not used. It sees nothing before a
@@ -48,7 +50,8 @@ struct rocks_tombstones {
     struct rocks_tombstone_range ranges[ROCKS_TOMBSTONE_RANGES];
     /* Rows deleted since each column family was last purged as a whole. The engine adds to it. */
     uint64_t deleted[ROCKS_LAYOUT_CF_COUNT];
-    uint64_t commits; /* As of the last decision. */
+    uint64_t purged_to; /* The compact revision when the versions were last purged as a whole. */
+    uint64_t commits;   /* As of the last decision. */
     struct ms_instant committed_at;
     struct rocks_tombstone_range purged; /* Holds the bounds of the last purge. */
     struct ms_instant started_at;        /* Of the running purge, or 0. */
@@ -58,7 +61,8 @@ struct rocks_tombstones {
 struct rocks_tombstone_facts {
     struct ms_instant now;
     uint64_t commits;
-    uint64_t keys;
+    struct ms_store_meta meta;
+    bool is_vacuumed;   /* True if physical compaction has nothing left to delete. */
     bool is_compacting; /* True while any manual compaction runs. */
     bool may_compact;
 };
@@ -72,7 +76,8 @@ void rocks_tombstones_note(struct rocks_tombstones *tombstones, const struct roc
 
 /*
  * Returns true if the caller should now compact *out, whose bounds stay valid until that has ended.
- * Call this function at every tick. It performs no I/O and reads no clock.
+ * Call this function at every tick and when physical compaction ends. It performs no I/O and reads
+ * no clock.
  */
 bool rocks_tombstones_decide(struct rocks_tombstones *tombstones,
                              const struct rocks_tombstone_facts *facts, struct rocks_range *out);

@@ -379,7 +379,7 @@ bool rocks_engine_is_vacuumed(const struct rocks_engine *engine)
                           (engine->vacuum_all || !rocks_engine_is_full(engine)));
 }
 
-static int vacuum_step(struct rocks_engine *engine, size_t budget, struct ms_err *err)
+int rocks_engine_vacuum_step(struct rocks_engine *engine, size_t budget, struct ms_err *err)
 {
     const struct rocks_iter_options options = {.cf = ROCKS_LAYOUT_HISTORY};
     struct vacuum work = {
@@ -419,24 +419,4 @@ static int vacuum_step(struct rocks_engine *engine, size_t budget, struct ms_err
     }
     atomic_store(&engine->vacuumed_to, engine->meta.compacted_to);
     return rocks_engine_write_batch(engine, err);
-}
-
-int rocks_engine_compact_step(struct engine *base, size_t budget, bool *more, struct ms_err *err)
-{
-    struct rocks_engine *engine = (struct rocks_engine *)base;
-
-    assert(!engine->in_batch && budget > 0);
-    *more = false;
-    if (engine->snapshots == 0 && engine->old_views == 0 && !rocks_engine_is_vacuumed(engine)) {
-        MS_TRY(vacuum_step(engine, budget, err));
-        *more = !engine->vacuum_done;
-        return MS_OK;
-    }
-    if (engine->splits_allowed > 0) {
-        MS_TRY(rocks_engine_count_step(engine, err));
-    } else if (rocks_engine_conversion_is_due(engine)) {
-        MS_TRY(rocks_engine_convert_step(engine, budget, err));
-    }
-    *more = rocks_engine_has_maintenance(engine);
-    return MS_OK;
 }

@@ -38,12 +38,13 @@ static void begin_revision(void)
     meta.applied++;
 }
 
-/* Writes and deletes ROWS keys and records, of which key_count are distinct, and compacts them. */
-static void churn(unsigned key_count)
+/* Writes and deletes `rows` keys and records, of which key_count are distinct, and compacts them.
+ */
+static void churn(unsigned rows, unsigned key_count)
 {
     bool more = true;
 
-    for (unsigned i = 0; i < 2 * ROWS; i++) {
+    for (unsigned i = 0; i < 2 * rows; i++) {
         uint8_t name[16];
         const size_t bytes = (size_t)snprintf((char *)name, sizeof(name), "q%u", i / 2 % key_count);
         struct engine_change change = {.kv = {.key = name, .key_bytes = bytes, .value = name},
@@ -134,20 +135,34 @@ static void read_beside_writes(void (*run)(void))
 
 Test(rocks_tombstones, a_busy_store_purges_the_keys_that_are_read)
 {
-    churn(ROWS);
+    churn(ROWS, ROWS);
     read_beside_writes(read_keys);
 }
 
 Test(rocks_tombstones, a_busy_store_purges_the_records_that_are_read)
 {
-    churn(ROWS);
+    churn(ROWS, ROWS);
     read_beside_writes(read_records);
 }
 
 Test(rocks_tombstones, a_busy_store_purges_the_versions_of_an_absent_key)
 {
-    churn(1);
+    churn(ROWS, 1);
     read_beside_writes(read_one_key);
+}
+
+Test(rocks_tombstones, a_large_compaction_is_purged_without_a_tick_or_a_read)
+{
+    const struct rocks_engine *rocks = (struct rocks_engine *)engine;
+    struct ms_instant started;
+
+    churn(ROCKS_TOMBSTONE_STEPS, ROWS);
+    cr_assert(rocks->compacting);
+    started = ms_clock_now();
+    while (rocks->compacting) {
+        tick(started);
+    }
+    cr_assert_eq(steps_of(read_keys), 0);
 }
 
 Test(rocks_tombstones, a_quiet_store_purges_before_anything_is_read)
@@ -155,7 +170,7 @@ Test(rocks_tombstones, a_quiet_store_purges_before_anything_is_read)
     const struct rocks_engine *rocks = (struct rocks_engine *)engine;
     struct ms_instant started;
 
-    churn(ROWS);
+    churn(ROWS, ROWS);
     started = ms_clock_now();
     while (rocks->tombstones.deleted[ROCKS_LAYOUT_RECORDS] > 0 || rocks->compacting) {
         tick(started);
@@ -169,7 +184,7 @@ Test(rocks_tombstones, purges_wait_for_a_reason_and_leave_pauses)
     static struct rocks_tombstones policy = {.mutex = PTHREAD_MUTEX_INITIALIZER};
     const struct rocks_range range = {.first = ms_bytes_of_text("a"),
                                       .last = ms_bytes_of_text("b")};
-    struct rocks_tombstone_facts facts = {.now.ns = 1, .keys = 1000000, .may_compact = true};
+    struct rocks_tombstone_facts facts = {.now.ns = 1, .meta.keys = 1000000, .may_compact = true};
     struct rocks_range out;
 
     /* Tombstones cost little beside more rows, and a large store is not rewritten for a few. */
@@ -192,4 +207,37 @@ Test(rocks_tombstones, purges_wait_for_a_reason_and_leave_pauses)
     cr_assert(!rocks_tombstones_decide(&policy, &facts, &out));
     facts.now = ms_clock_add_ms(facts.now, 1000);
     cr_assert(rocks_tombstones_decide(&policy, &facts, &out));
+}
+
+/* Returns the number of purges in an hour of updates, with a compaction every ten seconds. */
+static unsigned purges_under_load(uint64_t keys, uint64_t kept_seconds, uint64_t keys_per_revision)
+{
+    const uint64_t revisions_per_second = 1000;
+    struct rocks_tombstones policy = {.mutex = PTHREAD_MUTEX_INITIALIZER};
+    struct rocks_tombstone_facts facts = {
+        .now.ns = 1,
+        .meta = {.keys = keys, .revision = kept_seconds * revisions_per_second},
+        .is_vacuumed = true,
+        .may_compact = true};
+    struct rocks_range out;
+    unsigned purges = 0;
+
+    for (unsigned second = 1; second <= 3600; second++) {
+        facts.now = ms_clock_add_ms(facts.now, 1000);
+        facts.commits++;
+        facts.meta.revision += revisions_per_second;
+        if (second % 10 == 0) {
+            facts.meta.compact_revision += 10 * revisions_per_second;
+            policy.deleted[ROCKS_LAYOUT_VERSIONS] += 10 * revisions_per_second * keys_per_revision;
+        }
+        purges += rocks_tombstones_decide(&policy, &facts, &out);
+    }
+    return purges;
+}
+
+Test(rocks_tombstones, steady_load_rewrites_no_more_than_it_deletes)
+{
+    cr_assert_eq(purges_under_load(1000000, 300, 1), 3);
+    cr_assert_eq(purges_under_load(1000, 300, 1), 12);
+    cr_assert_eq(purges_under_load(1000, 300, 100), 12);
 }
