@@ -71,6 +71,11 @@ void rocks_layout_escape_key(struct rocks_layout_key *dst, const uint8_t *key, s
     uint8_t *at = dst->data;
 
     assert(key_bytes <= MS_KEY_BYTES_MAX);
+    if (key_bytes > 0 && memchr(key, 0, key_bytes) == NULL) {
+        memcpy(at, key, key_bytes);
+        dst->prefix_bytes = key_bytes;
+        return;
+    }
     for (size_t i = 0; i < key_bytes; i++) {
         *at++ = key[i];
         if (key[i] == 0) {
