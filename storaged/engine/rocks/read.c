@@ -168,7 +168,8 @@ int rocks_engine_get(struct engine *base, const uint8_t *key, size_t key_bytes, 
     rocks_layout_set_key(&engine->seek_key, key, key_bytes);
     MS_TRY(rocks_engine_seek(engine, point_iter, revision == 0 ? UINT64_MAX : revision, &version,
                              err));
-    MS_TRY(rocks_engine_load_value(engine, &version.kv, false, err));
+    /* A view serves long reads, such as the previous values of a large delete. */
+    MS_TRY(rocks_engine_load_value(engine, &version.kv, engine->owner != engine, err));
     memcpy(engine->found_key, key, key_bytes);
     version.kv.key = engine->found_key;
     version.kv.key_bytes = key_bytes;
