@@ -44,7 +44,10 @@ int ms_range_count(struct ordered *ordered, const struct ms_scan *bounds)
     struct query *query = ordered->query;
 
     if (query->options.counts == NULL) {
-        return query->kv_reader->walk(query->kv_reader->ctx, bounds, on_counted_key, query);
+        struct ms_scan counting = *bounds;
+
+        counting.skipped_keys = &query->summary.count;
+        return query->kv_reader->walk(query->kv_reader->ctx, &counting, on_counted_key, query);
     }
     if (ordered->counter == NULL) {
         const struct ms_key_counter_options options = {.op = query->op,

@@ -262,18 +262,21 @@ static int scan_engine(const struct apply_view *view, const struct ms_scan *rang
     struct key_counter key_counter = {.apply = view->apply, .visit = visit, .ctx = ctx};
     struct apply_plan *plan = &view->apply->plan;
     struct ms_scan all = *range;
+    uint64_t skipped_keys = 0;
 
     if (plan->scans++ >= APPLY_UNLIMITED_SCANS && plan->keys_scanned >= APPLY_SCANNED_KEYS_MAX) {
         plan->code = MS_RESULT_TOO_MANY_OPS;
         return APPLY_REJECTED;
     }
     all.include_deleted = true;
-    /*
-     * Do not let the engine skip keys. The count for the scan limit must be the same with every
-     * engine, and the caller must see every stored key to merge it with the planned changes.
-     */
-    all.skipped_keys = NULL;
-    return engine_range(view->apply->engine, &all, count_key, &key_counter, view->err);
+    all.skipped_keys = range->skipped_keys != NULL ? &skipped_keys : NULL;
+    MS_TRY(engine_range(view->apply->engine, &all, count_key, &key_counter, view->err));
+    if (range->skipped_keys != NULL) {
+        *range->skipped_keys += skipped_keys;
+        /* The limit must not depend on which keys this member's engine has skipped. */
+        plan->keys_scanned += skipped_keys;
+    }
+    return MS_OK;
 }
 
 static int scan_merged(const struct apply_view *view, const struct ms_scan *range,
@@ -291,6 +294,9 @@ static int scan_merged(const struct apply_view *view, const struct ms_scan *rang
     merge.next = count_before(plan, keys, range->from, range->from_bytes, range->after);
     merge.end = range->to == NULL ? keys->count
                                   : count_before(plan, keys, range->to, range->to_bytes, false);
+    if (merge.next < merge.end || plan->index.ranges.count > 0) {
+        before.skipped_keys = NULL; /* any stored key may be one that the plan changes */
+    }
     MS_TRY(scan_engine(view, &before, merge_stored_key, &merge));
     (void)visit_puts(&merge, NULL, &same);
     return MS_OK;

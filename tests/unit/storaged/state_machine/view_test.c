@@ -26,12 +26,13 @@ static struct ms_op op_on(enum ms_op_kind kind, size_t first, size_t end)
 }
 
 /*
- * Applies `ops` as one transaction and compares the results with `exists`, which tracks the keys
- * that should exist. Checks how many keys each delete and range found, and how many keys remain.
+ * Applies the first `count` of `ops` as one transaction and compares the results with `exists`,
+ * which tracks the keys that should exist. Checks how many keys each delete and range found, and
+ * how many keys remain.
  */
-static void apply_and_check(struct machine *machine, bool exists[KEYS])
+static void apply_and_check(struct machine *machine, size_t count, bool exists[KEYS])
 {
-    const struct ms_op txn = {.kind = MS_OP_TXN, .txn.success = {ops, KEYS}};
+    const struct ms_op txn = {.kind = MS_OP_TXN, .txn.success = {ops, count}};
     const struct apply_result applied = apply_with_seq(machine, &txn, ++machine->seq);
     struct ms_op_result all;
     struct ms_store_meta meta;
@@ -39,7 +40,7 @@ static void apply_and_check(struct machine *machine, bool exists[KEYS])
 
     cr_assert_eq(applied.code, MS_RESULT_OK);
     cr_assert_eq(ms_op_result_decode(applied.body, applied.body_bytes, &all), MS_OK);
-    for (size_t i = 0; i < KEYS; i++) {
+    for (size_t i = 0; i < count; i++) {
         const struct ms_key_range *range = &ops[i].range;
         const size_t first = strtoul((const char *)range->key, NULL, 10);
         const size_t end =
@@ -61,16 +62,21 @@ static void apply_and_check(struct machine *machine, bool exists[KEYS])
     cr_assert_eq(meta.keys, remaining);
 }
 
-static void run_many_ranges(struct machine *machine)
+static void prepare(struct machine *machine)
 {
-    bool exists[KEYS] = {false};
-    unsigned seed = 1;
-
     fixture_apply(machine->engine, machine->apply,
                   &(struct ms_command){.kind = MS_COMMAND_CLUSTER_VERSION, .cluster_version = 2});
     for (size_t i = 0; i <= KEYS; i++) {
         (void)snprintf(keys[i], sizeof(keys[i]), "%04zu", i);
     }
+}
+
+static void run_many_ranges(struct machine *machine)
+{
+    bool exists[KEYS] = {false};
+    unsigned seed = 1;
+
+    prepare(machine);
     /*
      * The transaction mixes range reads that count keys with puts. The puts write their keys in a
      * scattered order.
@@ -81,7 +87,7 @@ static void run_many_ranges(struct machine *machine)
         ops[i] =
             i % 3 == 0 ? op_on(MS_OP_RANGE, first, first + 20) : op_on(MS_OP_PUT, i * 7 % KEYS, 0);
     }
-    apply_and_check(machine, exists);
+    apply_and_check(machine, KEYS, exists);
     /* The deleted ranges overlap, contain each other and cover keys that were deleted singly. */
     for (size_t i = 0; i < KEYS; i++) {
         const size_t first = (size_t)rand_r(&seed) % (KEYS - 20);
@@ -89,10 +95,59 @@ static void run_many_ranges(struct machine *machine)
 
         ops[i] = op_on(i % 4 == 0 ? MS_OP_DELETE_RANGE : MS_OP_RANGE, first, first + length);
     }
-    apply_and_check(machine, exists);
+    apply_and_check(machine, KEYS, exists);
 }
 
 Test(apply_view, each_of_many_ranges_sees_the_earlier_changes)
 {
     for_each_engine(run_many_ranges);
+}
+
+static struct ms_op count_of(size_t first, size_t end)
+{
+    struct ms_op op = op_on(MS_OP_RANGE, first, end);
+
+    op.flags = MS_OP_COUNT_ONLY;
+    return op;
+}
+
+/* Puts all keys, and lets the engine build its count index, if it has one. */
+static void put_all(struct machine *machine, bool exists[KEYS])
+{
+    for (size_t i = 0; i < KEYS; i++) {
+        ops[i] = op_on(MS_OP_PUT, i, 0);
+    }
+    apply_and_check(machine, KEYS, exists);
+    MUST(engine_tick(machine->engine, err));
+    for (bool more = true; more;) {
+        MUST(engine_compact_step(machine->engine, 1, &more, err));
+    }
+}
+
+static void run_counts(struct machine *machine)
+{
+    const struct ms_op changes[] = {op_on(MS_OP_PUT, 0, 0), op_on(MS_OP_DELETE_RANGE, 1500, 0),
+                                    op_on(MS_OP_DELETE_RANGE, 1000, 2000)};
+    const size_t allowed = APPLY_SCANNED_KEYS_MAX / KEYS + 1;
+    const struct ms_op too_many = {.kind = MS_OP_TXN, .txn.success = {ops, allowed + 1}};
+    bool exists[KEYS] = {false};
+
+    prepare(machine);
+    put_all(machine, exists);
+    for (size_t i = 0; i <= allowed; i++) {
+        ops[i] = count_of(0, KEYS);
+    }
+    apply_and_check(machine, allowed, exists);
+    cr_assert_eq(apply_with_seq(machine, &too_many, ++machine->seq).code, MS_RESULT_TOO_MANY_OPS);
+    for (size_t i = 0; i < sizeof(changes) / sizeof(changes[0]); i++) {
+        put_all(machine, exists);
+        ops[0] = changes[i];
+        ops[1] = count_of(1, KEYS);
+        apply_and_check(machine, 2, exists);
+    }
+}
+
+Test(apply_view, counts_and_their_limit_do_not_depend_on_an_index)
+{
+    for_each_engine(run_counts);
 }
