@@ -11,7 +11,9 @@
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
+#include "common/base/be.h"
 #include "common/base/heap.h"
 #include "common/base/queue.h"
 #include "common/read/incremental_scan.h"
@@ -38,7 +40,7 @@ static bool needs_values(const struct query *query)
 
 /* A buffered key-value pair. The key and value bytes follow the struct in the same allocation. */
 struct item {
-    struct ms_heap_node node; /* every node.key is 0, so sorts_later() alone orders the heap */
+    struct ms_heap_node node; /* node.key is from heap_key_of(), and sorts_later() breaks ties */
     struct ms_kv kv;
     size_t bytes; /* memory used by this item */
 };
@@ -64,7 +66,8 @@ struct batch {
     struct item *last;
     /* number of items that the last scan of the range collected; 0 while a scan is running */
     size_t collected;
-    size_t emitted; /* number of items in the batch that have been emitted and freed */
+    uint64_t pushed; /* number of items that all scans have added to the heap */
+    size_t emitted;  /* number of items in the batch that have been emitted and freed */
 };
 
 static uint64_t number_of(const struct ms_kv *kv, enum ms_sort_target target)
@@ -139,7 +142,6 @@ static int copy_item(const struct ms_kv *kv, bool with_value, struct item **out)
         return MS_ENOMEM;
     }
     data = (uint8_t *)(item + 1);
-    item->node.key = 0;
     item->kv = *kv;
     item->kv.key = data;
     item->kv.value = data + kv->key_bytes;
@@ -152,6 +154,25 @@ static int copy_item(const struct ms_kv *kv, bool with_value, struct item **out)
     return MS_OK;
 }
 
+/*
+ * Abbreviates the place of a new item in the sort order, so that most comparisons need only this
+ * number. It never contradicts compare_items().
+ */
+static uint64_t heap_key_of(const struct batch *batch, const struct ms_kv *kv)
+{
+    const struct ms_op *op = batch->query->op;
+    uint64_t rank = number_of(kv, op->get.target);
+    uint8_t start[sizeof(rank)] = {0};
+
+    if (op->get.target == MS_SORT_KEY) {
+        rank = batch->pushed; /* a scan is in key order */
+    } else if (op->get.target == MS_SORT_VALUE && kv->value_bytes > 0) {
+        memcpy(start, kv->value, MIN(kv->value_bytes, sizeof(start)));
+        rank = ms_be_get_u64(start);
+    }
+    return op->get.order == MS_ORDER_DESCEND ? rank : ~rank;
+}
+
 static int push(struct batch *batch, const struct ms_kv *kv)
 {
     struct item *item;
@@ -159,6 +180,8 @@ static int push(struct batch *batch, const struct ms_kv *kv)
     if (copy_item(kv, needs_values(batch->query), &item) != MS_OK) {
         return MS_ENOMEM;
     }
+    item->node.key = heap_key_of(batch, &item->kv);
+    batch->pushed++;
     if (ms_heap_add(&batch->heap, &item->node) != MS_OK) {
         free(item);
         return MS_ENOMEM;
