@@ -14,6 +14,8 @@ WITH_ROCKSDB = os.environ.get("ROCKSDB") != "0"
 # Any other warning may mean that a file was not understood, and that a copy or another member made up for it.
 EXPECTED_WARNINGS = re.compile("peer URL in the membership differs|cannot connect to member"
                                "|failed to notify the service manager|the data is not in the subdirectory member")
+# The members have new ports, so each looks for the others at every listed URL.
+WRONG_URL = re.compile(r"this node has the id \d+ \(member \d+\), not \d+")
 
 
 def is_ahead_of_clock(option):
@@ -50,7 +52,7 @@ class Frozen(FrozenCase):
         for client in clients:
             lines = map(json.loads, log_of(client.node).splitlines())
             self.assertEqual([line for line in lines if line["level"] in ("warn", "error")
-                              and not EXPECTED_WARNINGS.search(line["msg"])], [])
+                              and not EXPECTED_WARNINGS.search(line["msg"]) and not WRONG_URL.search(str(line))], [])
         for client in clients:
             client.close()
             if kill:
