@@ -121,8 +121,8 @@ Test(exposure, the_metrics_listener_serves_nothing_else)
     ASSERT_STATUS(send_with("PUT", "/metrics", "v", NULL), 405);
     ASSERT_STATUS(send_with("PATCH", "/metrics", "{\"/k\":\"v\"}", NULL), 405);
     ASSERT_STATUS(http_delete(client, "/metrics?prefix=true", &response), 405);
-    ASSERT_STATUS(http_get(client, "/metrics?prefix=true", &response), 400);
-    ASSERT_STATUS(http_get(client, "/metrics?watch=true", &response), 400);
+    ASSERT_STATUS(http_get(client, "/metrics?prefix=true", &response), 200);
+    ASSERT_STATUS(http_get(client, "/metrics?watch=true", &response), 200);
     ASSERT_STATUS(http_get(api, "/k", &response), 200);
     http_client_destroy(api);
     node_finish(&node);

@@ -56,12 +56,12 @@ def roll_back_to_three():
 
 def undo_kubectl_scale():
     kubectl("scale", f"statefulset/{NAME}", "--replicas=4")
-    State.size = 4
-    verify()
+    log = Path(DIR, f"{NAME}-3.log")
+    wait_for("the additional pod waits", lambda: log.exists() and "does not list this node" in log.read_text(), 180)
+    assert len(client.members()) == 3
     # Helm 4 applies on the server side, where kubectl now owns the number of replicas.
     force = ["--force-conflicts"] if "--force-conflicts" in helm("upgrade", "--help") else []
     helm("upgrade", NAME, CHART, "--reuse-values", *WAIT, *force)
-    State.size = 3
     return verify()
 
 
