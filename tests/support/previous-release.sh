@@ -20,6 +20,7 @@ if [ ! -d "$tree" ]; then
     mv "$tree.tmp" "$tree"
 fi
 echo "building the previous release in $tree" >&2
+"$tree/deploy/install-deps.sh" build >&2 # It may need other libraries than this release.
 # The variables of the calling make, such as BUILD, must not reach the old Makefile.
 env -u MAKEFLAGS -u MFLAGS -u MAKELEVEL -u BUILD -u SAN -u DEBUG make -s -C "$tree" ROCKSDB="$rocksdb" WERROR=0 all >&2
 realpath "$tree/build/metastore"

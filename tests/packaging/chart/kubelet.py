@@ -9,6 +9,7 @@ import http.client
 import os
 import re
 import shutil
+import subprocess
 import threading
 import time
 import traceback
@@ -26,6 +27,12 @@ caches = {}
 pods = {}  # the newest Pod of each name
 programs = {}  # by image: a program that replaces the image's metastore
 failures = []  # exceptions, and containers that failed, were killed, or failed a liveness probe
+
+
+def mounts_for(program):
+    """Returns the mounts that replace the image's metastore. Another release may need other libraries."""
+    libraries = re.findall(r"=> (/\S*-linux-gnu/\S+)", subprocess.check_output(["ldd", program], text=True))
+    return [bind(program, "/usr/local/bin/metastore", True), *(bind(path, path, True) for path in libraries)]
 
 
 def to_bytes(quantity):
@@ -210,7 +217,7 @@ class Pod(threading.Thread):
         assert self.spec["enableServiceLinks"] is False
         security = self.security | spec["securityContext"]
         limit = spec["resources"].get("limits", {}).get("memory")
-        program = [bind(programs[spec["image"]], "/usr/local/bin/metastore", True)] if spec["image"] in programs else []
+        program = mounts_for(programs[spec["image"]]) if spec["image"] in programs else []
         self.container = Container(
             self.name, self.sandbox, command=[expand(word) for word in spec.get("command", [])],
             arguments=[expand(word) for word in spec.get("args", [])], environment=variables,
