@@ -49,6 +49,7 @@ class HttpClients(ApiCase):
             self.assertEqual(self.exchange(request), expected, request)
 
     def test_probes(self):
+        until(lambda: self.exchange("GET /readyz HTTP/1.0\r\n\r\n")[0] == 200)
         for line in ["OPTIONS /health", "OPTIONS /", "OPTIONS *", "GET /health?from=lb&limit=x&%zz&exclude=a",
                      "GET /health?serializable=1&serializable=1", "GET /version?t=1", "GET /metrics?format=text",
                      "GET /readyz?serializable=true", "GET /livez?_=1"]:

@@ -7,7 +7,7 @@
  *
  *   - Reads of the range have spent as long on tombstones as a small compaction takes.
  *   - Physical compaction has ended, and about half of all versions have been deleted since the
- * last purge. The purge then rewrites no more rows than were deleted, however busy the store is.
+ *     last purge. The purge then rewrites no more rows than were deleted, even on a busy store.
  *   - The store is quiet, and a column family has many tombstones for the number of keys.
  *
  * RocksDB's collector that marks files with many deletions is not used. It sees nothing before a
