@@ -214,6 +214,11 @@ static int protocol_error(ssize_t code, struct ms_err *err)
     return ms_err_set(err, MS_EUNAVAILABLE, 0, "HTTP/2: %s", nghttp2_strerror((int)code));
 }
 
+bool grpc_has_output(const struct grpc_channel *channel)
+{
+    return buffer_peek(&channel->output).len_bytes > 0;
+}
+
 /* Collects frames in the output buffer, so that many small frames share one write. */
 static int fill_output(struct grpc_channel *channel, struct ms_err *err)
 {
@@ -281,8 +286,7 @@ static int advance(struct grpc_channel *channel, const struct connection_wait *w
                          channel->has_settings ? "the server closed the connection"
                                                : "the server does not speak HTTP/2");
     } else {
-        MS_TRY(connection_poll(&channel->connection, buffer_peek(&channel->output).len_bytes > 0,
-                               wait, err));
+        MS_TRY(connection_poll(&channel->connection, grpc_has_output(channel), wait, err));
         rc = read_frames(channel, &why);
         if (rc == MS_OK || rc == MS_EAGAIN) {
             return MS_OK;

@@ -45,6 +45,9 @@ int grpc_connect(struct grpc_channel *channel, const char *url, const struct con
 /* Returns true if the channel has a connection that the server has not begun to close. */
 bool grpc_is_usable(struct grpc_channel *channel);
 
+/* Returns true if frames are waiting for the connection to become writable. */
+bool grpc_has_output(const struct grpc_channel *channel);
+
 /* Returns the channel's connection, which may be closed. */
 struct connection *grpc_connection(struct grpc_channel *channel);
 

@@ -306,7 +306,9 @@ static void wait_until(uint64_t end_ns)
     eventfd_t wakes;
 
     for (size_t i = 0; i < LINES; i++) {
-        fds[i] = (struct pollfd){.fd = fd_of(&lines[i]), .events = POLLIN};
+        fds[i] =
+            (struct pollfd){.fd = fd_of(&lines[i]),
+                            .events = POLLIN | (grpc_has_output(lines[i].channel) ? POLLOUT : 0)};
     }
     (void)ppoll(fds, COUNT_OF(fds), &(struct timespec){left.quot, left.rem}, NULL);
     for (size_t i = 0; i < LINES; i++) {

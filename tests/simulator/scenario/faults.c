@@ -231,6 +231,7 @@ static bool cut_link(struct step *step)
 
     task_note("step %u cuts the link to host %d", step->number, peer);
     step->peers = HOST_BIT(peer) & SERVERS;
+    step->cuts_clients = peer == 0;
     monitor_allow(step->peers, step->kind->symptoms);
     (void)set_links(step, SIM_LINK_LOSS, HOST_BIT(peer), HOST_BIT(peer), 100);
     monitor_forbid(step->peers, step->kind->symptoms);

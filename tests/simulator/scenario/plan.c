@@ -340,6 +340,7 @@ struct plan_state plan_state(void)
         state.changes_members |= has_trait(step, STEP_CHANGES_MEMBERS) || is_drain(step->kind);
         state.is_steady &= !is_fault(step) || has_trait(step, STEP_STEADY);
         state.broken |= is_fault(step) && step->peers == 0 ? step->hosts : 0;
+        state.hidden |= step->cuts_clients ? step->hosts : 0;
         FOR_EACH_HOST(peer, step->peers) {
             state.cut[peer] |= step->hosts;
             state.cut[step->host] |= step->peers;

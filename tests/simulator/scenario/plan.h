@@ -25,6 +25,7 @@ struct plan_state {
     bool changes_members;
     bool is_steady;      /* All faults have STEP_STEADY. */
     unsigned broken;     /* The hosts with a fault, other than one cut link. */
+    unsigned hidden;     /* The hosts that the clients cannot reach. */
     unsigned cut[HOSTS]; /* The peers to which each host's link is cut. */
 };
 

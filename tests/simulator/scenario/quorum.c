@@ -83,10 +83,14 @@ static bool may_stop_serving(void)
     return draining != 0 && (intact_voters() & ~draining) == 0;
 }
 
-/* A leader of release 0.4.0 counts members that cannot apply, or that do not reach each other. */
+/*
+ * A leader of release 0.4.0 counts members that cannot apply, or that do not reach each other. No
+ * leader can know that the clients do not reach it, and it may be the only member left.
+ */
 static bool is_excused(void)
 {
-    return may_stop_serving() || machines[monitor_leader()].is_old;
+    return may_stop_serving() || machines[monitor_leader()].is_old ||
+           (plan_state().hidden & HOST_BIT(monitor_leader())) != 0;
 }
 
 static bool quorum_works(void)

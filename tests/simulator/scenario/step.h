@@ -46,10 +46,11 @@ struct step {
     uint64_t duration_ms;
     uint64_t random; /* The source of all its choices, so that it is independent of other steps. */
 
-    int host;       /* The member that it hits, which is chosen when it begins. */
-    unsigned hosts; /* The set of that host and any others that it spreads to. It may shrink. */
-    unsigned peers; /* The members at the other end of a link that it cuts. */
-    int spare;      /* The host on which it may start an empty node, or 0. */
+    int host;          /* The member that it hits, which is chosen when it begins. */
+    unsigned hosts;    /* The set of that host and any others that it spreads to. It may shrink. */
+    unsigned peers;    /* The members at the other end of a link that it cuts. */
+    bool cuts_clients; /* True if the clients are at that end instead. */
+    int spare;         /* The host on which it may start an empty node, or 0. */
     const char *awaited; /* The failure if its present wait does not end, or NULL. */
     bool is_in_trial;    /* It begins only in the trial of its round. */
     bool is_active;
