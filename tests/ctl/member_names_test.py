@@ -32,6 +32,7 @@ class MemberNames(AutoCase):
     def test_a_member_that_has_not_started_has_its_listed_name(self):
         self.start(1)
         self.settle(1)
+        self.request(0, "PUT", "/key", "value")  # An empty cluster would wait for the second node.
         self.stop(0)
         self.start(2, 0)
         self.settle(1)
