@@ -245,12 +245,12 @@ test-backup:
 	@$(MAKE) $(BUILDING) all etcd
 	@tests/backup/run.sh '$(or $(T),test)' $(S3)
 
-# Compares the meaning of AWS's settings with botocore, on CASES configurations that SEED generates.
+# Compares the meaning of AWS's settings with botocore, on AWS_CASES configurations that SEED generates.
 .PHONY: test-aws
 test-aws:
 	@deploy/install-deps.sh build openssl
 	@$(MAKE) $(BUILDING) all
-	@tests/aws/run.sh $(abspath $(BUILD))/metastorectl $(or $(CASES),2000) $(or $(SEED),1)
+	@tests/aws/run.sh $(abspath $(BUILD))/metastorectl $(or $(AWS_CASES),2000) $(or $(SEED),1)
 
 # Runs test-backup on other platforms, against the first of the servers.
 BACKUP_PLATFORMS := $(addprefix test-backup-,trixie tarball image)

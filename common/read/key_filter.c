@@ -63,7 +63,7 @@ static int read_spans(struct ms_key_filter *filter)
     size_t capacity = 0;
 
     while (ms_wire_left_bytes(&wire) > 0) {
-        struct ms_key_span span = {0};
+        struct ms_key_span span = {.first = MS_BYTES_LITERAL(""), .end = MS_BYTES_LITERAL("")};
 
         wire_span(&wire, &span);
         MS_TRY(MS_ARRAY_RESERVE(&filter->spans, &capacity, filter->count + 1));

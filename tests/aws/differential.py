@@ -221,7 +221,7 @@ def main():
                 outcomes[compare(configuration, options.program, proxy)] += 1
             except AssertionError as error:
                 outcomes["FAILED"] += 1
-                print(f"FAILED: make test-aws CASES=1 SEED={seed}\n{error}")
+                print(f"FAILED: make test-aws AWS_CASES=1 SEED={seed}\n{error}")
                 if options.cases == 1:
                     print(configuration.variables, *(f"--- {name}\n{text}" for name, text in
                                                      configuration.saved_files.items()), sep="\n")

@@ -1,5 +1,6 @@
 #include "supervisor/ctl/keys/selection.h"
 
+#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -83,6 +84,7 @@ int selection_of_namespace(struct selection *out, const char *root, const char *
     rc = add_namespace(out, key, err);
     free(key);
     MS_TRY(rc);
+    assert(out->namespaces.at != NULL);
     out->range = query_prefix(ms_bytes_of(out->namespaces.at->key.data, root_bytes + 1));
     return MS_OK;
 }

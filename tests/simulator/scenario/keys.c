@@ -214,6 +214,7 @@ static void see_write(const struct write *write, const struct results *results, 
     }
     for (unsigned key = 0; key < MODEL_KEYS; key++) {
         if (contains(write->put, key)) {
+            check_that(results->puts[key] != NULL, "a put has no response");
             see_put(write, key, results->puts[key], revision, witness);
         } else if ((deleted >> key & 1) != 0) {
             model_see_changes(key, revision, revision, MODEL_DELETE, witness);
