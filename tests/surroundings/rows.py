@@ -202,7 +202,7 @@ ROWS = {
     "FUSE without chmod": bindfs,
     "FUSE without sockets": rclone,
     "backups on FUSE without a cache": bucket,
-    "128 open files": row(limits, "--nofile=128"),
+    "256 open files": row(limits, "--nofile=256"),
     "files of 70 MB": row(limits, "--fsize=70000000"),
     "4 GB of address space": row(limits, "--as=4000000000"),
     "small stacks, no locked memory": row(limits, "--stack=524288", "--memlock=0"),

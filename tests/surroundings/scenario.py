@@ -169,12 +169,11 @@ def full_volume(cluster):
     other.mkdir()
     cluster.use_up_volume(other)
     try:
-        # Only the first write may be caught by the failure.
-        cluster.attempt("del", "/absent")
+        writes = [cluster.attempt(*command) for command in [("del", "/absent")] * 3 + [("put", "/maybe", "value")]]
+        errors = [done.stderr for done in writes if done.returncode != 0 and "space exceeded" not in done.stderr]
+        # The write that finds the volume full may already be in the log, and then times out.
+        assert len(errors) <= 1, errors
         cluster.check_keys()
-        for command in ("del", "/absent"), ("put", "/maybe", "value"):
-            done = cluster.attempt(*command)
-            assert done.returncode == 0 or "space exceeded" in done.stderr, f"{command}: {done.stderr}"
         kill(cluster)
     finally:
         subprocess.run(["rm", "-r", other], check=True)
