@@ -131,7 +131,7 @@ struct ms_instant groups_form_at(const struct reader *reader)
     if (reader->watch_count > 0 || !(has_near || has_far) || !hub_has_capacity(hub)) {
         return (struct ms_instant){.ns = UINT64_MAX};
     }
-    return has_near ? (struct ms_instant){0} : hub->gather_until;
+    return (struct ms_instant){.ns = has_near ? 0 : hub->gather_until.ns};
 }
 
 void groups_form(struct reader *reader, struct ms_instant now)

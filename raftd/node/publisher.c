@@ -281,7 +281,7 @@ void raftd_publisher_publish(struct raftd_publisher *publisher)
         .cluster_commit = cluster_commit,
         .catch_up_index = catch_up_index(publisher),
         .leaderless_since = publisher->election->leaderless_since,
-        .lease_end = holds_clients ? (struct ms_instant){} : publisher->lease->end};
+        .lease_end.ns = holds_clients ? 0 : publisher->lease->end.ns};
 
     publisher->requests->reads.holds_clients = holds_clients;
     if (ms_status_get(first_read) == 0 && read_index != READ_QUEUE_UNKNOWN && !holds_clients) {

@@ -52,8 +52,10 @@ int ctl_json_print(const json_t *value)
         step = ms_ascii_is_printable(*next) ? 1 : ms_utf8_printable(next, len_bytes - at);
         if (step == 0) {
             step = MAX(ms_utf8_sequence(next, len_bytes - at), 1);
+            const size_t escape_bytes = ms_json_escape(next, step, MS_JSON_TERMINAL, escape);
+
             (void)fwrite(text + printed_bytes, 1, at - printed_bytes, stdout);
-            (void)fwrite(escape, 1, ms_json_escape(next, step, MS_JSON_TERMINAL, escape), stdout);
+            (void)fwrite(escape, 1, escape_bytes, stdout);
             printed_bytes = at + step;
         }
     }
