@@ -124,11 +124,41 @@ static bool listed_at(const struct ms_config *config, size_t position,
     return true;
 }
 
+static bool is_listed(const struct ms_config *config, const char *peer_urls)
+{
+    char urls[MS_PEER_URL_BYTES];
+
+    for (size_t i = 0; listed_at(config, i, urls); i++) {
+        if (ms_peer_urls_overlap(urls, peer_urls)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Whether, by the list, exactly half of the voters have moved, so that neither half is a quorum. */
+static bool has_half_moved(const struct address_book *book)
+{
+    const struct ms_conf_state *conf = &book->admission->conf;
+    size_t stayed = 0;
+    size_t moved = 0;
+
+    for (uint32_t i = 0; i < conf->member_count; i++) {
+        if ((conf->members[i].flags & MS_CONF_VOTER) != 0) {
+            const bool has_stayed = is_listed(book->config, conf->members[i].peer_url);
+
+            stayed += has_stayed;
+            moved += !has_stayed;
+        }
+    }
+    return stayed == moved;
+}
+
 /*
  * Returns all other listed URLs if this node has moved, and otherwise NULL. The list need not say
  * whose they are, because ids differ from positions after a replacement, and names can change. If
- * a majority has moved, it finds itself this way. A node that has stayed tries none of them, since
- * a former member's URL could lead to a copy.
+ * a majority has moved, it finds itself this way. A node that has stayed tries them only if no
+ * quorum can form without that, since a former member's URL could lead to a copy.
  */
 static const char *list_candidates(struct address_book *book)
 {
@@ -142,7 +172,7 @@ static const char *list_candidates(struct address_book *book)
         memcpy(own, book->admission->own_url, sizeof(own));
     }
     if (self == NULL || admission_is_joining(book->admission) ||
-        ms_peer_urls_overlap(own, self->peer_url)) {
+        (ms_peer_urls_overlap(own, self->peer_url) && !has_half_moved(book))) {
         return NULL;
     }
     /* The URLs fit, because they are part of an option of the same size. */

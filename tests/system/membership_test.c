@@ -526,6 +526,27 @@ Test(membership, members_that_have_all_moved_find_each_other)
     finish(1, 2, 3, 0);
 }
 
+/* Member 4 is second in the list, so member 1 cannot tell by position whose URL has changed. */
+Test(membership, a_moved_half_is_found_by_the_half_that_stayed)
+{
+    spawn(1, peer_urls(1, 0), false);
+    node_wait_ready(&peers[1].node);
+    put(1, "/k", "v");
+    ASSERT_STATUS(post(1, 4, peers[4].url), 204);
+    spawn(4, peer_urls(1, 4, 0), true);
+    wait_role(1, 4, "voter");
+    expect_value(4, "/k", "v", false);
+    node_kill_all(&peers[1].node);
+    node_kill_all(&peers[4].node);
+    (void)snprintf(peers[4].url, sizeof(peers[4].url), "http://127.0.0.1:%u", free_port());
+    spawn(1, peer_urls(1, 4, 0), false);
+    spawn(4, peer_urls(1, 4, 0), true);
+    expect_value(1, "/k", "v", false);
+    ASSERT_CTL(ctl(1, "member update 4 %s", peers[4].url), 0);
+    put(4, "/k", "w");
+    finish(1, 4, 0);
+}
+
 /* ---- leadership ------------------------------------------------------------------------------ */
 
 Test(membership, leadership_is_transferred_on_request)
