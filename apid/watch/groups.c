@@ -170,8 +170,8 @@ void groups_form(struct reader *reader, struct ms_instant now)
     reader->has_filter = false;
     reader->history.request = (struct ms_events_request){.is_long = lag > NEAR_REVISIONS};
     reader->page = (struct ms_events_page){0};
-    reader->merge_until = is_alone || reader == hub->readers ? (struct ms_instant){0}
-                                                             : ms_clock_add_ms(now, MERGE_MS);
+    reader->merge_until.ns =
+        is_alone || reader == hub->readers ? 0 : ms_clock_add_ms(now, MERGE_MS).ns;
     reader->wait_until = ms_clock_add_ms(now, READER_WAIT_MS);
 }
 
