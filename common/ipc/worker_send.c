@@ -58,6 +58,13 @@ void ms_worker_snapshot_failed(struct ms_worker *worker, uint64_t request, const
     ms_channel_send_or_exit(ms_worker_fd(worker), MS_CONTROL_SNAPSHOT_FAILED, &failed);
 }
 
+void ms_worker_joined(struct ms_worker *worker, uint64_t index)
+{
+    const struct ms_control_joined joined = {.index = index};
+
+    ms_channel_send_or_exit(ms_worker_fd(worker), MS_CONTROL_JOINED, &joined);
+}
+
 void ms_worker_removed(struct ms_worker *worker)
 {
     const struct ms_control_empty empty = {0};

@@ -88,6 +88,11 @@ void raftd_members_changed(struct raftd_members *members)
                                   (members->env->config.join_index == 0 ||
                                    members->membership.index < members->env->config.join_index);
     raft_set_candidacy(members->env->raft, self == NULL || members->was_member);
+    if (members->env->config.join != 0 && members->env->config.join_index == 0 && self != NULL &&
+        self->data_id == members->env->options.data_id && !members->join_reported) {
+        members->join_reported = true;
+        members->env->options.on_joined(members->env->options.ctx, members->membership.index);
+    }
 }
 
 /* Returns the data directory id that `entry` records for member `id`, or 0. */

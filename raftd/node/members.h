@@ -31,6 +31,7 @@ struct raftd_members {
     bool may_be_predecessor;
     bool has_new_contacts;        /* True if the next tick must update the members to dial. */
     struct ms_instant removed_at; /* Time of this node's removal, or 0. */
+    bool join_reported;
     bool removal_reported;
     bool offers_vote;
     /* True if the apids were asked to resend pending proposals after this node's removal. */

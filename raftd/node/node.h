@@ -61,6 +61,8 @@ struct raftd_node_options {
      * other members.
      */
     void (*on_ready)(void *ctx);
+    /* Called once, when a node that joins without a join_index finds itself in the membership. */
+    void (*on_joined)(void *ctx, raft_index index);
     /* Called once, when this node has been removed from the cluster and can exit. */
     void (*on_removed)(void *ctx);
     /*

@@ -1,6 +1,6 @@
 /*
- * Marks the data directory of a member that was removed from the cluster, and deletes it for
- * --auto-membership.
+ * Marks and deletes the data directory of a member that was removed from the cluster while running
+ * with --auto-membership.
  *
  * The marker is a file named "removed" that contains the cluster id in decimal. It is renamed to
  * "discarding" before the data is deleted. If the node crashes during the deletion, the next start

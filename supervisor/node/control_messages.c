@@ -12,6 +12,7 @@
 #include "common/base/log.h"
 #include "common/ipc/control.h"
 #include "common/os/file.h"
+#include "supervisor/datadir/joined.h"
 #include "supervisor/node/private.h"
 #include "supervisor/worker/blocked_calls.h"
 
@@ -166,6 +167,21 @@ static void on_root_reset(struct supervisor *s, struct worker *worker, const voi
     admin_on_root_reset(s->admin, &response);
 }
 
+static void on_joined(const struct supervisor *s, struct worker *worker, const void *payload)
+{
+    struct ms_control_joined joined;
+    struct ms_err err;
+
+    if (worker->role->role != MS_ROLE_RAFTD) {
+        on_protocol_error(worker, "only raftd may send JOINED");
+        return;
+    }
+    memcpy(&joined, payload, sizeof(joined));
+    if (joined_write(&s->datadir, s->config.node_dir, joined.index, &err) != MS_OK) {
+        ms_log_err(MS_LOG_WARN, "cannot record that this node has joined", &err);
+    }
+}
+
 static void on_removed(struct supervisor *s, struct worker *worker)
 {
     if (worker->role->role != MS_ROLE_RAFTD) {
@@ -240,6 +256,9 @@ static void on_message(struct supervisor *s, struct worker *worker,
         break;
     case MS_CONTROL_ROOT_RESET:
         on_root_reset(s, worker, message->payload);
+        break;
+    case MS_CONTROL_JOINED:
+        on_joined(s, worker, message->payload);
         break;
     case MS_CONTROL_REMOVED:
         on_removed(s, worker);

@@ -237,6 +237,6 @@ void stop_removed(struct supervisor *s)
     }
     ms_log(MS_LOG_WARN, "this node was removed from the cluster", MS_F_MEMBER("id", s->config.id));
     s->waits_after_stop =
-        auto_membership_record_removal(s) && s->config.auto_membership && s->stop_signal_at.ns == 0;
+        s->config.auto_membership && auto_membership_record_removal(s) && s->stop_signal_at.ns == 0;
     stop_begin(s, MS_EXIT_OK, "removed from the cluster");
 }

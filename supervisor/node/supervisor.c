@@ -20,8 +20,8 @@
 #include "common/os/file.h"
 #include "common/os/shm.h"
 #include "common/status/member_names.h"
+#include "supervisor/datadir/joined.h"
 #include "supervisor/datadir/outdated.h"
-#include "supervisor/datadir/removal.h"
 #include "supervisor/etcd/command.h"
 #include "supervisor/etcd/data_files.h"
 #include "supervisor/node/auto_membership.h"
@@ -335,7 +335,6 @@ static int schedule_backups(struct supervisor *s, struct ms_err *err)
 static int set_up(struct supervisor *s, struct ms_err *err)
 {
     struct start_context start;
-    struct removal removal;
 
     MS_TRY(check_build(&s->config, err));
     MS_TRY(member_id_load(&s->config, err));
@@ -355,9 +354,8 @@ static int set_up(struct supervisor *s, struct ms_err *err)
     MS_TRY(member_id_find(&start, s->peer_certificates.bundle_fd, err));
     MS_TRY(force_new_cluster_run(&start, err));
     MS_TRY(auto_membership_wait(s, err));
-    MS_TRY(removal_read(&s->datadir, &s->config, &removal, err));
-    if (removal.is_removed && s->config.join_index == 0) {
-        s->config.join_index = 1; /* Despite --join, a member that was removed has joined. */
+    if (s->config.join != 0 && s->config.join_index == 0) {
+        s->config.join_index = joined_read(&s->datadir);
     }
     /* The two previous steps may have replaced the directory of the snapshots. */
     etcd_data_files_block(&s->config, s->options->etcd != NULL, s->datadir.dir_fd);

@@ -66,14 +66,18 @@ class Replace(ReplaceCase):
         self.finish(self.replace(advised, url))
 
     def test_a_removed_member_that_had_joined_does_not_start_again(self):
+        """The node is killed in the moment between applying its removal and stopping by itself."""
         self.begin(2)
         self.ctl("member", "add", "3", self.new_url(), "--learner")
         urls = ",".join(member["peer_url"] for member in self.members())
         added = self.start_node(self.new_url().rpartition(":")[2], "added", "--id=3", "--join", "--node-dir=added",
                                 f"--cluster={urls}")
         self.ctl("member", "promote", "3")
+        until(lambda: os.path.exists(f"{self.dir}/added/joined"))
+        suspend(added.pid)
         self.ctl("member", "remove", "3")
-        self.assertEqual(added.status(), 0)
+        until(lambda: b"removed from the cluster" in os.pread(added.log.fileno(), 1 << 20, 0))
+        self.kill(added)
         again = self.spawn(*added.args)
         self.assertEqual(again.status(), 1)
         self.assertIn("was removed from the cluster", self.errors(again))

@@ -89,6 +89,11 @@ static inline void world_on_running(void *ctx)
     world->running_calls++;
 }
 
+/* Ignores the node's on_joined callback. */
+static inline void world_on_joined(void *, raft_index)
+{
+}
+
 /* Counts the calls of the node's on_removed callback. */
 static inline void world_on_removed(void *ctx)
 {
@@ -146,6 +151,7 @@ static inline int world_try_create_node(struct world *world)
         .report_peer = world_on_report,
         .on_running = world_on_running,
         .on_ready = world_on_ready,
+        .on_joined = world_on_joined,
         .on_removed = world_on_removed,
         .on_member_response = world_on_admin_response,
         .on_read_index_response = world_on_admin_read,
