@@ -58,8 +58,10 @@ class Untrusted(ApiCase):
         return connection
 
     def peak_bytes(self):
+        """Leaves out the mapped store and rings, which grow with the rounds that the healthy clients complete."""
         with open(f"/proc/{self.apid}/status") as file:
-            return int(re.search(r"VmHWM:\s*(\d+)", file.read())[1]) * 1024
+            kib = {name: int(value) for name, value in re.findall(r"(\w+):\s*(\d+) kB", file.read())}
+        return (kib["VmHWM"] - kib["RssShmem"] - kib["RssFile"]) * 1024
 
     def request(self, connection, method, path, body=None, token=None):
         connection.request(method, path, body, {"Authorization": token} if token else {})
