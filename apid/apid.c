@@ -203,24 +203,18 @@ int apid_init(struct apid *apid, const struct http_options *http, const struct s
     return MS_OK;
 }
 
-/* Returns the shorter of two timeouts. A negative timeout means no limit. */
-static int min_wait_ms(int a_ms, int b_ms)
-{
-    return b_ms < 0 || (a_ms >= 0 && a_ms < b_ms) ? a_ms : b_ms;
-}
-
 void apid_run_once(struct apid *apid, int wait_ms)
 {
     struct ms_instant now = ms_clock_now();
     uint32_t gate_state;
 
     if (store_prepare_sleep(apid->store)) {
-        wait_ms = min_wait_ms(wait_ms, STORE_OUTAGE_CHECK_MS);
-        wait_ms = min_wait_ms(wait_ms, store_next_due_ms(apid->store, now));
-        wait_ms = min_wait_ms(wait_ms, auth_next_due_ms(apid->auth, now));
-        wait_ms = min_wait_ms(wait_ms, audit_next_due_ms(apid->audit));
-        wait_ms = min_wait_ms(wait_ms, v3_next_due_ms(&apid->v3, now));
-        wait_ms = min_wait_ms(wait_ms, watch_next_due_ms(apid->watches, now));
+        wait_ms = ms_clock_min_wait_ms(wait_ms, STORE_OUTAGE_CHECK_MS);
+        wait_ms = ms_clock_min_wait_ms(wait_ms, store_next_due_ms(apid->store, now));
+        wait_ms = ms_clock_min_wait_ms(wait_ms, auth_next_due_ms(apid->auth, now));
+        wait_ms = ms_clock_min_wait_ms(wait_ms, audit_next_due_ms(apid->audit));
+        wait_ms = ms_clock_min_wait_ms(wait_ms, v3_next_due_ms(&apid->v3, now));
+        wait_ms = ms_clock_min_wait_ms(wait_ms, watch_next_due_ms(apid->watches, now));
     } else {
         store_receive(apid->store);
         wait_ms = 0;

@@ -2,6 +2,7 @@
 
 #include <assert.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <stdio.h>
 #include <time.h>
 
@@ -48,6 +49,14 @@ uint64_t ms_clock_wall_ms(void)
 uint64_t ms_clock_elapsed_ns(struct ms_instant earlier, struct ms_instant later)
 {
     return later.ns > earlier.ns ? later.ns - earlier.ns : 0;
+}
+
+int ms_clock_wait_ms(struct ms_instant now, struct ms_instant due)
+{
+    const uint64_t wait_ns = ms_clock_elapsed_ns(now, due);
+    const uint64_t wait_ms = wait_ns / NS_PER_MS + (wait_ns % NS_PER_MS != 0);
+
+    return wait_ms < INT_MAX ? (int)wait_ms : INT_MAX;
 }
 
 uint64_t ms_clock_elapsed_ms(struct ms_instant earlier, struct ms_instant later)

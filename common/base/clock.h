@@ -32,6 +32,15 @@ uint64_t ms_clock_elapsed_ns(struct ms_instant earlier, struct ms_instant later)
 /* Returns the whole milliseconds from earlier to later, or 0 if the difference is negative. */
 uint64_t ms_clock_elapsed_ms(struct ms_instant earlier, struct ms_instant later);
 
+/* Returns how long to sleep until `due`: milliseconds that are rounded up, or 0 if it has come. */
+int ms_clock_wait_ms(struct ms_instant now, struct ms_instant due);
+
+/* Returns the shorter of two waits in milliseconds. A negative wait has no limit. */
+static inline int ms_clock_min_wait_ms(int a_ms, int b_ms)
+{
+    return b_ms < 0 || (a_ms >= 0 && a_ms < b_ms) ? a_ms : b_ms;
+}
+
 /* Returns the instant delay_ms after `at`. The result saturates on overflow. */
 struct ms_instant ms_clock_add_ms(struct ms_instant at, uint64_t delay_ms);
 

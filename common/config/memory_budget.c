@@ -1,6 +1,7 @@
 #include "common/config/memory_budget.h"
 
 #include <malloc.h>
+#include <stdlib.h>
 #include <sys/param.h>
 
 #include "common/auth/password.h"
@@ -113,10 +114,18 @@ struct ms_memory_budget ms_memory_budget_of(const struct ms_config *config)
     return budget;
 }
 
-void ms_memory_budget_limit_malloc(const struct ms_config *config)
+void ms_memory_budget_tune_malloc(const struct ms_config *config)
 {
     if (config->cgroup_limit_bytes != 0 && config->cgroup_limit_bytes <= SMALL_CGROUP_BYTES) {
         (void)mallopt(M_MMAP_THRESHOLD, MAPPED_BLOCK_BYTES);
         (void)mallopt(M_TRIM_THRESHOLD, KEPT_FREE_BYTES);
+    } else {
+        /*
+         * Once a mapped block is freed, glibc takes blocks of that size from the heap, and keeps
+         * twice as much free. Unlike mallopt(), this leaves it free to adapt to larger blocks.
+         */
+        void *volatile block = malloc(KEPT_FREE_BYTES);
+
+        free(block);
     }
 }

@@ -47,9 +47,10 @@ struct ms_memory_budget {
 struct ms_memory_budget ms_memory_budget_of(const struct ms_config *config);
 
 /*
- * In a small cgroup, makes malloc return free memory to the kernel promptly. After large results,
+ * Makes malloc keep enough free memory for the next large requests, which saves page faults. In a
+ * small cgroup, makes it return free memory to the kernel promptly instead. After large results,
  * glibc would otherwise keep up to 64 MiB for each thread, which no budget counts.
  */
-void ms_memory_budget_limit_malloc(const struct ms_config *config);
+void ms_memory_budget_tune_malloc(const struct ms_config *config);
 
 #endif

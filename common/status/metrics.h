@@ -79,6 +79,8 @@ enum ms_metric_type {
       "Total number of leader changes seen by this node.")                                                                       \
     X(RAFT_PROPOSALS, RAFTD, COUNTER, "metastore_raft_proposals_total", "",                                                      \
       "Total number of proposals accepted by this node's Raft process.")                                                         \
+    X(RAFT_BATCHES, RAFTD, COUNTER, "metastore_raft_batches_total", "",                                                          \
+      "Total number of batches of proposals that this node has appended as the leader.")                                         \
     X(RAFT_PROPOSALS_REJECTED, RAFTD, COUNTER, "metastore_raft_proposals_rejected_total", "",                                    \
       "Total number of proposals rejected before they entered the Raft log.")                                                    \
     X(RAFT_READ_INDEX, RAFTD, COUNTER, "metastore_raft_read_index_total", "",                                                    \

@@ -25,6 +25,7 @@
 #define PROPOSALS_BATCH_BYTES (1024u * 1024u)
 
 struct proposal {
+    bool is_forwarded; /* It is from another member, and the other fields are zero. */
     struct api_client_ref from;
     struct ms_op_id id;
     uint64_t deadline_ns;
@@ -36,6 +37,7 @@ struct proposals {
     /* Each entry holds one reference to the buffer that contains its data. */
     struct raft_entry entries[PROPOSALS_BATCH_MAX];
     size_t count;
+    size_t forwarded_count;
     size_t batch_bytes;
     /* Buffer into which commands are copied. Several entries share one buffer. */
     struct raft_buffer *arena;
@@ -70,6 +72,13 @@ const uint8_t *proposals_stage(struct proposals *proposals, const uint8_t *comma
  */
 void proposals_add(struct proposals *proposals, struct api_client_ref from,
                    const struct ms_propose *propose, size_t len_bytes);
+
+/*
+ * Adds the entries that another member has forwarded, and takes a reference to their data. Returns
+ * false, and adds none, if they do not all fit. A rejection drops them silently, as the network
+ * could have.
+ */
+bool proposals_add_forwarded(struct proposals *proposals, const struct raft_slice *entries);
 
 /*
  * Proposes all batched commands to the Raft core and empties the batch. Returns MS_EAGAIN if the

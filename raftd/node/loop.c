@@ -114,8 +114,8 @@ int raftd_node_wait_ms(const struct raftd_node *node, struct ms_instant now)
     const int commit_ms = commit_coalescer_wait_ms(&node->outbox.coalescer, now);
     const int snapshots_ms = snapshot_exchange_wait_ms(node->snapshots.exchange, now);
 
-    return commit_ms < 0 || (snapshots_ms >= 0 && snapshots_ms < commit_ms) ? snapshots_ms
-                                                                            : commit_ms;
+    return ms_clock_min_wait_ms(ms_clock_min_wait_ms(commit_ms, snapshots_ms),
+                                batcher_wait_ms(&node->requests.batcher, now));
 }
 
 /* ---- ticks ---- */
@@ -187,6 +187,7 @@ static void handle_tick(struct raftd_node *node)
     leader_transfer_tick(&node->transfer, node->env.raft, stalled, node->env.now);
     raftd_members_check_removal(&node->members);
     publish_progress(node);
+    entry_store_evict(&node->storage.store, member_reports_all_applied(&node->reports));
     raftd_publisher_sample_health(&node->publisher);
     leader_priorities_tick(&node->priorities, node->env.raft, node->env.now);
     read_queue_retry_after(&node->requests.reads, node->env.now,

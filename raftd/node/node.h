@@ -89,6 +89,8 @@ struct raftd_node_options {
      * 0 disables the delay.
      */
     uint64_t commit_delay_ms;
+    /* Maximum time for which a proposal waits for others (raftd/api/batcher.h). May be 0. */
+    uint64_t batch_delay_ms;
     /* Returns a random number below n for election timeouts. If NULL, getrandom() is used. */
     uint32_t (*random_below)(void *ctx, uint32_t n);
     void *ctx;

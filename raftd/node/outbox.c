@@ -26,6 +26,7 @@ static void send_now(struct raftd_outbox *outbox, struct raft_message *message)
     const struct peers_network *network = &outbox->env->options.network;
 
     if (network->send(network->peers, message) != MS_OK) {
+        commit_coalescer_forget_ack(&outbox->coalescer);
         message_lost(outbox, message);
     }
     raft_message_release(&outbox->env->options.alloc, message);
@@ -73,6 +74,10 @@ void raftd_outbox_send(struct raftd_outbox *outbox, struct raft_message *message
          */
         election_give_guarantee(outbox->election,
                                 ms_clock_add_ms(outbox->env->now, message->lease_guarantee_ms));
+    }
+    if (commit_coalescer_drops_ack(&outbox->coalescer, message, outbox->env->basic.commit)) {
+        raft_message_release(&outbox->env->options.alloc, message);
+        return;
     }
     expedite_conf_commit(outbox, message);
     if (commit_coalescer_hold(&outbox->coalescer, message, outbox->env->now, &before)) {

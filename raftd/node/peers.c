@@ -33,9 +33,6 @@ static bool may_step(struct raftd_node *node, const struct raft_message *message
                election_may_vote(&node->election, message, node->storage.log.backlog > 0,
                                  node->env.now);
     }
-    if (message->type == RAFT_MSG_PROP) {
-        return raftd_requests_accepts_forwarded(&node->requests, &message->entries);
-    }
     if (message->type == RAFT_MSG_APP) {
         return !overloaded && !disk_pressure_drops_append(&node->disk, node->env.raft,
                                                           &node->members.membership, message);
@@ -54,10 +51,10 @@ static bool is_from_leader(enum raft_message_type type)
  * leader. This can happen if the data directory was restored from an older copy. If the node kept
  * running, it could vote twice in a term or help elect a leader that lacks committed entries.
  */
-static int fail_log_regressed(struct raftd_node *node, const struct raft_message *message)
+static void fail_log_regressed(struct raftd_node *node, const struct raft_message *message)
 {
     node->is_outdated = true;
-    return raftd_fail(
+    (void)raftd_fail(
         &node->env, MS_ECORRUPT,
         "the leader, member %s, reports in %s that this node stored entry %ju, but the local "
         "log ends at index %ju or has a different entry there. The data directory of member "
@@ -67,11 +64,8 @@ static int fail_log_regressed(struct raftd_node *node, const struct raft_message
         (uintmax_t)entry_store_last_index(&node->storage.store), MS_MEMBER(node->env.config.id));
 }
 
-/*
- * Checks the status that raft_step() returned for a peer's message. Returns MS_OK, or the status of
- * a fatal error.
- */
-static int check_peer_step(struct raftd_node *node, const struct raft_message *message, int rc)
+/* Handles the error that raft_step() returned for a peer's message. Some errors are fatal. */
+static void check_peer_step(struct raftd_node *node, const struct raft_message *message, int rc)
 {
     switch (rc) {
     case MS_EDROPPED: /* The core cannot accept this proposal or read request now. */
@@ -81,7 +75,8 @@ static int check_peer_step(struct raftd_node *node, const struct raft_message *m
         break;
     case MS_ECORRUPT:
         if (is_from_leader(message->type)) {
-            return fail_log_regressed(node, message);
+            fail_log_regressed(node, message);
+            break;
         }
         ms_log(MS_LOG_ERROR, "message from a member conflicts with its earlier messages",
                MS_F_MEMBER("member", message->from),
@@ -93,9 +88,9 @@ static int check_peer_step(struct raftd_node *node, const struct raft_message *m
                MS_F_STR("message", raft_message_name(message->type)));
         break;
     default:
-        return raftd_check_step(&node->env, message, rc);
+        (void)raftd_check_step(&node->env, message, rc);
+        break;
     }
-    return MS_OK;
 }
 
 /*
@@ -126,10 +121,48 @@ static void observe_member(struct raftd_node *node, const struct raft_message *r
     }
 }
 
+/* Passes a peer's message to the core. Returns false if the core has not accepted it. */
+static bool step(struct raftd_node *node, const struct raft_message *message)
+{
+    const int rc = raft_step(node->env.raft, message);
+
+    if (rc != MS_OK) {
+        check_peer_step(node, message, rc);
+    }
+    return rc == MS_OK;
+}
+
+static bool propose_forwarded(struct raftd_node *node, const struct raft_message *message)
+{
+    const struct raft_slice *entries = &message->entries;
+
+    if (entries->count > 0) {
+        if (raftd_requests_batch_forwarded(&node->requests, entries)) {
+            return true;
+        }
+        raftd_requests_log_time(&node->requests, entries->entries->data,
+                                entries->entries->len_bytes);
+    }
+    return step(node, message);
+}
+
+static void handle_forwarded(struct raftd_node *node, const struct raft_message *message)
+{
+    struct raft_basic_status basic;
+
+    if (raftd_requests_accepts_forwarded(&node->requests, &message->entries) &&
+        propose_forwarded(node, message)) {
+        raft_basic_status(node->env.raft, &basic);
+        commit_coalescer_expedite(&node->outbox.coalescer, message->from,
+                                  basic.last_index + node->requests.proposals.count);
+    } else if (raftd_is_running(&node->env)) {
+        raftd_requests_reject_forwarded(&node->requests, message);
+    }
+}
+
 static void on_message(void *ctx, const struct raft_message *message)
 {
     struct raftd_node *node = ctx;
-    bool accepted;
 
     if (!raftd_is_running(&node->env)) {
         return;
@@ -147,31 +180,11 @@ static void on_message(void *ctx, const struct raft_message *message)
     if (message->type == RAFT_MSG_APP_RESP) {
         raftd_flow_limit_in_flight(&node->flow, message->from);
     }
-    accepted = may_step(node, message);
-    if (accepted && message->type == RAFT_MSG_PROP && message->entries.count > 0) {
-        const struct raft_entry *first = &message->entries.entries[0];
-
-        raftd_requests_log_time(&node->requests, first->data, first->len_bytes);
-    }
-    if (accepted) {
-        int rc = raft_step(node->env.raft, message);
-
-        accepted = rc == MS_OK;
-        if (!accepted && check_peer_step(node, message, rc) != MS_OK) {
-            return;
-        }
-    }
-    if (accepted && message->type == RAFT_MSG_APP_RESP) {
+    if (message->type == RAFT_MSG_PROP) {
+        handle_forwarded(node, message);
+    } else if (may_step(node, message) && step(node, message) &&
+               message->type == RAFT_MSG_APP_RESP) {
         observe_member(node, message);
-    }
-    if (accepted && message->type == RAFT_MSG_PROP) {
-        struct raft_basic_status basic;
-
-        raft_basic_status(node->env.raft, &basic);
-        commit_coalescer_expedite(&node->outbox.coalescer, message->from, basic.last_index);
-    }
-    if (!accepted && message->type == RAFT_MSG_PROP) {
-        raftd_requests_reject_forwarded(&node->requests, message);
     }
 }
 
@@ -250,6 +263,7 @@ static void on_connected(void *ctx, node_id peer)
     member_reports_connected(&node->reports, peer, node->env.now);
     election_events_on_connected(&node->election_events, peer, node->env.now);
     if (peer == node->env.basic.lead) {
+        commit_coalescer_forget_ack(&node->outbox.coalescer);
         /* Requests forwarded to the leader might have been lost with the previous connection. */
         raftd_requests_schedule_lost(&node->requests);
         read_queue_retry(&node->requests.reads);

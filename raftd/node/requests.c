@@ -19,6 +19,7 @@ void raftd_requests_init(struct raftd_requests *requests)
 
     api_clients_init(&requests->api);
     proposals_init(&requests->proposals, &options->alloc);
+    requests->batcher = (struct batcher){.delay_ms_max = options->batch_delay_ms};
     read_queue_init(&requests->reads, options->incarnation_id);
     requests->reads.on_admin_response = options->on_read_index_response;
     requests->reads.ctx = options->ctx;
@@ -248,29 +249,69 @@ int raftd_requests_handle_propose(struct raftd_requests *requests, struct api_cl
     return MS_OK;
 }
 
+/* Returns true if this node leads, and is not about to stop doing so. */
+static bool is_settled_leader(const struct raftd_requests *requests,
+                              struct raft_basic_status *basic)
+{
+    raft_basic_status(requests->env->raft, basic); /* env->basic lags by up to one iteration. */
+    return basic->state == RAFT_STATE_LEADER && basic->lead_transferee == 0 &&
+           !requests->draining && cluster_version_has_minimum(requests->version);
+}
+
+/* Returns true if the pending proposals, if there are any, should wait for more. */
+static bool waits_for_more(struct raftd_requests *requests)
+{
+    const struct proposals *proposals = &requests->proposals;
+    struct raft_basic_status basic;
+
+    if (!is_settled_leader(requests, &basic)) {
+        batcher_reset(&requests->batcher);
+        return false;
+    }
+    batcher_committed(&requests->batcher, basic.commit, requests->env->now);
+    return proposals->count > 0 &&
+           batcher_holds(&requests->batcher,
+                         (struct batcher_facts){.count = proposals->count,
+                                                .bytes = proposals->batch_bytes,
+                                                .uncommitted = basic.last_index - basic.commit},
+                         requests->env->now);
+}
+
+static void submit_proposals(struct raftd_requests *requests)
+{
+    struct ms_metrics *metrics = requests->env->options.metrics;
+    const struct raft_entry *first = &requests->proposals.entries[0];
+    const size_t count = requests->proposals.count;
+    const size_t local_count = count - requests->proposals.forwarded_count;
+    struct raft_basic_status basic;
+    int rc;
+
+    raftd_requests_log_time(requests, first->data, first->len_bytes);
+    rc = proposals_submit(&requests->proposals, requests->env->raft);
+    if (rc == MS_OK) {
+        raft_basic_status(requests->env->raft, &basic);
+        batcher_submitted(&requests->batcher, count, basic.last_index, requests->env->now);
+        ms_metrics_add(metrics, MS_METRIC_RAFT_PROPOSALS, local_count);
+        ms_metrics_add(metrics, MS_METRIC_RAFT_BATCHES, basic.state == RAFT_STATE_LEADER);
+        requests->proposals_at_risk = requests->proposals_at_risk || local_count > 0;
+    } else if (rc == MS_ENOMEM) {
+        ms_metrics_add(metrics, MS_METRIC_RAFT_PROPOSALS_REJECTED,
+                       proposals_reject(&requests->proposals, requests->env->now, true,
+                                        MS_REJECTED_BUSY, &requests->api));
+    } else if (rc != MS_EAGAIN) {
+        (void)raftd_fail(requests->env, rc, "failed to propose entries: %s", ms_status_text(rc));
+    }
+}
+
 void raftd_requests_submit(struct raftd_requests *requests)
 {
-    size_t count = requests->proposals.count;
     int rc;
 
     if (!cluster_version_has_minimum(requests->version)) {
         return;
     }
-    if (count > 0) {
-        const struct raft_entry *first = &requests->proposals.entries[0];
-
-        raftd_requests_log_time(requests, first->data, first->len_bytes);
-    }
-    rc = proposals_submit(&requests->proposals, requests->env->raft);
-    if (rc == MS_OK) {
-        ms_metrics_add(requests->env->options.metrics, MS_METRIC_RAFT_PROPOSALS, count);
-        requests->proposals_at_risk = requests->proposals_at_risk || count > 0;
-    } else if (rc == MS_ENOMEM) {
-        count = proposals_reject(&requests->proposals, requests->env->now, true, MS_REJECTED_BUSY,
-                                 &requests->api);
-        ms_metrics_add(requests->env->options.metrics, MS_METRIC_RAFT_PROPOSALS_REJECTED, count);
-    } else if (rc != MS_EAGAIN) {
-        (void)raftd_fail(requests->env, rc, "failed to propose entries: %s", ms_status_text(rc));
+    if (!waits_for_more(requests) && !proposals_is_empty(&requests->proposals)) {
+        submit_proposals(requests);
     }
     rc = read_queue_submit(&requests->reads, requests->env->raft, requests->env->now);
     if (rc != MS_OK) {
@@ -346,6 +387,15 @@ bool raftd_requests_accepts_forwarded(const struct raftd_requests *requests,
         }
     }
     return true;
+}
+
+bool raftd_requests_batch_forwarded(struct raftd_requests *requests,
+                                    const struct raft_slice *entries)
+{
+    struct raft_basic_status basic;
+
+    return is_settled_leader(requests, &basic) &&
+           proposals_add_forwarded(&requests->proposals, entries);
 }
 
 static void reject_proposals(struct raftd_requests *requests, node_id to,

@@ -9,6 +9,7 @@
 #ifndef METASTORE_RAFTD_NODE_REQUESTS_H
 #define METASTORE_RAFTD_NODE_REQUESTS_H
 
+#include "raftd/api/batcher.h"
 #include "raftd/api/proposals.h"
 #include "raftd/api/read_queue.h"
 #include "raftd/leader/transfer.h"
@@ -27,6 +28,7 @@ struct raftd_requests {
 
     struct api_clients api;
     struct proposals proposals;
+    struct batcher batcher;
     struct read_queue reads;
     bool draining; /* True once the node accepts no more requests. */
     /* True if an apid might be waiting for a proposal that the next leader does not have. */
@@ -74,8 +76,9 @@ int raftd_requests_handle_internal(struct raftd_requests *requests,
 void raftd_requests_raise_version(struct raftd_requests *requests);
 
 /*
- * Submits the batched proposals and the pending read requests to the core. Below the minimum
- * cluster version they keep waiting, and so does the read that makes the node ready.
+ * Submits the pending read requests to the core, and the proposals unless the batcher holds them.
+ * Below the minimum cluster version all keep waiting, and so does the read that makes the node
+ * ready.
  */
 void raftd_requests_submit(struct raftd_requests *requests);
 
@@ -105,6 +108,13 @@ void raftd_requests_resume_deferred(struct raftd_requests *requests);
  */
 bool raftd_requests_accepts_forwarded(const struct raftd_requests *requests,
                                       const struct raft_slice *entries);
+
+/*
+ * Adds acceptable forwarded proposals to the leader's next batch. Returns false if the caller must
+ * pass them to the core instead, because the batch is full or this node is not a settled leader.
+ */
+bool raftd_requests_batch_forwarded(struct raftd_requests *requests,
+                                    const struct raft_slice *entries);
 
 /*
  * Rejects proposals that another member forwarded to this node, and tells that member which ones

@@ -114,6 +114,8 @@ bool commit_coalescer_hold(struct commit_coalescer *coalescer, struct raft_messa
         }
     } else if (is_held(slot)) {
         take(coalescer, slot, before);
+    } else if (is_commit_update(message) && coalescer->backoff > 0) {
+        coalescer->backoff--;
     } else if (is_commit_update(message) && slot->urgent_index == 0) {
         raft_message_take(&slot->message, message);
         slot->due = ms_clock_add_ms(now, coalescer->delay_ms);
@@ -133,6 +135,7 @@ bool commit_coalescer_next(struct commit_coalescer *coalescer, struct ms_instant
         struct commit_slot *slot = &coalescer->slots[i];
 
         if (is_held(slot) && (all || slot->due.ns <= now.ns)) {
+            coalescer->backoff = all ? 0 : COMMIT_COALESCER_BACKOFF;
             take(coalescer, slot, out);
             return true;
         }
@@ -148,10 +151,29 @@ int commit_coalescer_wait_ms(const struct commit_coalescer *coalescer, struct ms
         const struct commit_slot *slot = &coalescer->slots[i];
 
         if (is_held(slot)) {
-            int left_ms = slot->due.ns <= now.ns ? 0 : (int)((slot->due.ns - now.ns) / 1000000) + 1;
-
-            wait_ms = wait_ms < 0 || left_ms < wait_ms ? left_ms : wait_ms;
+            wait_ms = ms_clock_min_wait_ms(wait_ms, ms_clock_wait_ms(now, slot->due));
         }
     }
     return wait_ms;
+}
+
+bool commit_coalescer_drops_ack(struct commit_coalescer *coalescer,
+                                const struct raft_message *message, raft_index commit)
+{
+    const struct commit_ack last = coalescer->ack;
+
+    if (coalescer->delay_ms == 0 || message->type != RAFT_MSG_APP_RESP) {
+        return false;
+    }
+    if (message->reject) {
+        commit_coalescer_forget_ack(coalescer);
+        return false;
+    }
+    coalescer->ack = (struct commit_ack){message->term, message->index, commit};
+    return message->term == last.term && message->index == last.index && commit > last.commit;
+}
+
+void commit_coalescer_forget_ack(struct commit_coalescer *coalescer)
+{
+    coalescer->ack = (struct commit_ack){0};
 }

@@ -10,6 +10,11 @@
  * delay matters only to the follower whose client is waiting for the committed entry. Losing an
  * update is harmless, because heartbeats repeat the commit index.
  *
+ * An update that waits in vain costs a wakeup, and delays the follower's watches. The next
+ * COMMIT_COALESCER_BACKOFF updates are then sent at once.
+ *
+ * A follower need not acknowledge an update, because that tells the leader nothing new.
+ *
  * This module reads no clock and performs no I/O. Use it only from the node's thread.
  */
 #ifndef METASTORE_RAFTD_PEER_COMMIT_COALESCER_H
@@ -21,6 +26,8 @@
 #include "common/base/clock.h"
 #include "common/status/status_page.h"
 #include "raftd/core/raft.h"
+
+#define COMMIT_COALESCER_BACKOFF 128u
 
 /* The delayed commit index update for one follower. */
 struct commit_slot {
@@ -40,6 +47,13 @@ struct commit_coalescer {
     const struct raft_alloc *alloc;
     /* Maximum delay of a commit index update. If 0, updates are never delayed. */
     uint64_t delay_ms;
+    unsigned backoff; /* The number of updates that are still to be sent at once. */
+    /* A follower's last acknowledgment, and its commit index at that time. */
+    struct commit_ack {
+        raft_term term;
+        raft_index index;
+        raft_index commit;
+    } ack;
     size_t held;
     size_t used; /* Number of slots at the start of the array that have ever been used. */
     struct commit_slot slots[MS_STATUS_MEMBERS_MAX];
@@ -85,5 +99,16 @@ bool commit_coalescer_next(struct commit_coalescer *coalescer, struct ms_instant
  * there is none.
  */
 int commit_coalescer_wait_ms(const struct commit_coalescer *coalescer, struct ms_instant now);
+
+/*
+ * Returns true if a follower can drop `message`: it repeats the last acknowledgment, in response to
+ * a message that has advanced the follower's commit index to `commit`. A leader that has missed the
+ * acknowledgment asks again after the next heartbeat, and then gets it.
+ */
+bool commit_coalescer_drops_ack(struct commit_coalescer *coalescer,
+                                const struct raft_message *message, raft_index commit);
+
+/* Makes the follower send its next acknowledgment, because the last one may have been lost. */
+void commit_coalescer_forget_ack(struct commit_coalescer *coalescer);
 
 #endif

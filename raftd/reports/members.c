@@ -515,6 +515,16 @@ int member_reports_checkpoint_format(struct member_reports *reports, node_id pee
     return is_recent(reports, member->awaited_since, now) ? MS_EAGAIN : MS_OK;
 }
 
+raft_index member_reports_all_applied(const struct member_reports *reports)
+{
+    raft_index applied = UINT64_MAX;
+
+    for (size_t i = 0; i < reports->count; i++) {
+        applied = MIN(applied, reports->members[i].report.applied);
+    }
+    return applied;
+}
+
 bool member_reports_reaches_quorum(const struct member_reports *reports,
                                    const struct ms_conf_state *conf, struct ms_instant now)
 {

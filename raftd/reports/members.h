@@ -143,6 +143,9 @@ uint32_t member_reports_reach(const struct member_reports *reports, node_id id,
 int member_reports_checkpoint_format(struct member_reports *reports, node_id peer,
                                      struct ms_instant now, uint64_t *out);
 
+/* Returns the last entry that all other members have applied according to their last reports. */
+raft_index member_reports_all_applied(const struct member_reports *reports);
+
 /* Returns true if this node and the voters that it reaches in both directions form a quorum. */
 bool member_reports_reaches_quorum(const struct member_reports *reports,
                                    const struct ms_conf_state *conf, struct ms_instant now);

@@ -137,8 +137,14 @@ void entry_store_applied(struct entry_store *store, raft_index index)
         store->applied++;
         store->unapplied_bytes -= cost_of(at(store, store->applied));
     }
+    entry_store_evict(store, 0);
+}
+
+void entry_store_evict(struct entry_store *store, raft_index unneeded_index)
+{
     while (entry_store_base_index(store) < store->applied &&
-           store->kept_bytes > store->recent_bytes_max) {
+           (store->kept_bytes > store->recent_bytes_max ||
+            entry_store_base_index(store) < unneeded_index)) {
         struct raft_entry *oldest = &store->items[store->start];
 
         store->kept_bytes -= cost_of(oldest);

@@ -104,3 +104,28 @@ Test(proposals, allocation_failure_leaves_batch_unchanged)
     cr_assert_eq(add(&proposals, from, 1, 0, COMMAND_BYTES), MS_OK);
     proposals_fini(&proposals);
 }
+
+Test(proposals, forwarded_proposals_share_the_batch_and_are_dropped_silently)
+{
+    static struct proposals proposals;
+    static struct raft_entry entries[PROPOSALS_BATCH_MAX];
+    struct responses_fixture f;
+    struct ms_ipc_message message;
+
+    responses_init(&f, 65536);
+    proposals_init(&proposals, &alloc);
+    cr_assert_eq(add(&proposals, f.ref, 1, 150, COMMAND_BYTES), MS_OK);
+    cr_assert_not(proposals_add_forwarded(
+        &proposals, &(struct raft_slice){.entries = entries, .count = PROPOSALS_BATCH_MAX}));
+    cr_assert(
+        proposals_add_forwarded(&proposals, &(struct raft_slice){.entries = entries, .count = 2}));
+    cr_assert_eq(proposals.count, 3);
+    cr_assert_eq(proposals_reject(&proposals, (struct ms_instant){100}, false,
+                                  MS_REJECTED_NO_LEADER, &f.clients),
+                 2);
+    cr_assert_eq(proposals.count, 1);
+    cr_assert_eq(proposals.forwarded_count, 0);
+    cr_assert_not(responses_next(&f, &message));
+    proposals_fini(&proposals);
+    responses_fini(&f);
+}

@@ -199,3 +199,37 @@ Test(commit_coalescer, update_is_sent_immediately_when_no_slot_is_free)
     cr_assert_eq(count, MS_STATUS_MEMBERS_MAX);
     expect_held(app(1000, 10, 10));
 }
+
+Test(commit_coalescer, updates_are_not_held_for_a_while_after_one_has_waited_in_vain)
+{
+    struct raft_message out;
+
+    expect_held(app(2, 10, 10));
+    cr_assert(commit_coalescer_next(&coalescer, after_ms(DELAY_MS), false, &out));
+    for (raft_index i = 0; i < COMMIT_COALESCER_BACKOFF; i++) {
+        cr_assert_eq(expect_sent(app(2 + i % 2, 11 + i, 11 + i)), 0);
+    }
+    expect_held(app(2, 1000, 1000));
+}
+
+static bool drops_ack(raft_term term, raft_index index, raft_index commit)
+{
+    const struct raft_message ack = {.type = RAFT_MSG_APP_RESP, .term = term, .index = index};
+
+    return commit_coalescer_drops_ack(&coalescer, &ack, commit);
+}
+
+Test(commit_coalescer, only_the_acknowledgment_of_a_new_commit_index_is_dropped)
+{
+    cr_assert_not(drops_ack(5, 10, 7));
+    cr_assert(drops_ack(5, 10, 8));
+    cr_assert_not(drops_ack(5, 10, 8), "a leader that asks again must get a response");
+    cr_assert_not(drops_ack(6, 10, 9), "a new leader has not had the acknowledgment");
+    cr_assert_not(drops_ack(6, 12, 10));
+    commit_coalescer_forget_ack(&coalescer);
+    cr_assert_not(drops_ack(6, 12, 11));
+    cr_assert_not(commit_coalescer_drops_ack(
+        &coalescer,
+        &(struct raft_message){.type = RAFT_MSG_APP_RESP, .term = 6, .index = 12, .reject = true},
+        12));
+}

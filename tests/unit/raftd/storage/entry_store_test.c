@@ -233,3 +233,19 @@ Test(entry_store, configuration_changes_are_found)
     cr_assert_not(entry_store_has_conf_change(&store, 0, 3));
     entry_store_fini(&store);
 }
+
+Test(entry_store, entries_that_no_member_needs_are_evicted_once_they_are_applied)
+{
+    struct entry_store store;
+
+    entry_store_init(&store, &alloc, 1 << 20);
+    append(&store, 1, 10, 1);
+    entry_store_applied(&store, 6);
+    entry_store_evict(&store, 4);
+    cr_assert_eq(entry_store_base_index(&store), 4);
+    entry_store_evict(&store, UINT64_MAX);
+    cr_assert_eq(entry_store_base_index(&store), 6);
+    cr_assert_eq(entry_store_first_index(&store), 1);
+    cr_assert_eq(term_at(&store, 2), 1);
+    entry_store_fini(&store);
+}
