@@ -11,6 +11,9 @@
  * head and tail count bytes since the ring was created. They never wrap; only their offsets in the
  * data area do. Pending records are in [head, tail), which never exceeds the capacity.
  *
+ * The index `origin` is at the start of the data area. The producer moves it to tail while the ring
+ * is empty, so a ring with little traffic uses only its first pages, which stay in the CPU's cache.
+ *
  * The data area is mapped twice, so it must start and end on a page boundary. Its size is the
  * capacity, rounded up to the largest page size.
  */
@@ -42,6 +45,8 @@ struct ms_ring_region {
     alignas(MS_RING_CACHE_LINE) _Atomic uint64_t head;
     /* written by the producer; all bytes before this position are visible to the consumer */
     alignas(MS_RING_CACHE_LINE) _Atomic uint64_t tail;
+    /* written by the producer before a record, and published together with it */
+    _Atomic uint64_t origin;
     /* Wakeup flags. Each is set by the waiting side and can be cleared by either side. */
     alignas(MS_RING_CACHE_LINE) _Atomic uint32_t consumer_sleeps;
     alignas(MS_RING_CACHE_LINE) _Atomic uint32_t producer_waits;

@@ -644,3 +644,30 @@ Test(ring, used_bytes_counts_unconsumed_records)
     cr_assert_eq(ms_ring_used_bytes(&f.producer), CAPACITY, "a corrupt index counts as full");
     ring_fixture_fini(&f);
 }
+
+Test(ring, light_traffic_stays_at_the_start_and_a_backlog_gets_the_whole_capacity)
+{
+    const struct ms_ring_spec spec = {.capacity_bytes = 1 << 20, .generation = GENERATION};
+    struct ring_fixture f;
+    uint64_t count = 0;
+
+    cr_assert_eq(ms_ring_create("test", &spec, &f.fd, NULL), MS_OK);
+    attach_both(&f);
+    for (uint64_t n = 0; n < 5000; n++) {
+        cr_assert_eq(push(&f.producer, 1016, n), MS_OK);
+        assert_pops(&f.consumer, 1016, n);
+    }
+    for (size_t at = 65536; at < spec.capacity_bytes; at += 1024) {
+        cr_assert_eq(f.producer.data[at + 1], 0, "a record has a length here");
+    }
+    while (push(&f.producer, 1016, count) == MS_OK) {
+        count++;
+    }
+    cr_assert_eq(count, spec.capacity_bytes / 1024);
+    detach_both(&f);
+    attach_both(&f);
+    for (uint64_t n = 0; n < count; n++) {
+        assert_pops(&f.consumer, 1016, n);
+    }
+    ring_fixture_fini(&f);
+}
