@@ -23,6 +23,8 @@
 #define READ_BYTES 2048
 /* The slices of an untrusted connection hold only a few requests. */
 #define UNTRUSTED_READ_BYTES 256
+/* A slice that was nearly all one body is likely to be followed by more of it. */
+#define BODY_READ_BYTES 16384
 
 #define QUEUED_ACKS_MAX 16384
 #define CREDIT_PER_S    1000
@@ -139,12 +141,14 @@ static bool receive(struct http2_connection *connection)
     const bool is_limited = untrusted_is_limited(connection->base);
     const struct ms_instant began =
         is_limited || socket->input->size > READ_BYTES ? ms_clock_now() : (struct ms_instant){0};
-    const size_t slice_bytes = is_limited ? UNTRUSTED_READ_BYTES : READ_BYTES;
+    size_t slice_bytes = is_limited ? UNTRUSTED_READ_BYTES : READ_BYTES;
     size_t done_bytes = 0;
     bool has_turn = true;
 
     while (has_turn && done_bytes < socket->input->size && !is_stalled(connection) &&
            connection->credit >= 0) {
+        const size_t body_bytes = connection->body_bytes;
+        const size_t stream_count = connection->stream_count;
         size_t left_bytes = socket->input->size - done_bytes;
         ssize_t consumed_bytes = nghttp2_session_mem_recv(
             connection->session, (const uint8_t *)socket->input->bytes + done_bytes,
@@ -154,6 +158,12 @@ static bool receive(struct http2_connection *connection)
             return false;
         }
         done_bytes += (size_t)consumed_bytes;
+        if (!is_limited) {
+            slice_bytes = connection->stream_count == stream_count &&
+                                  connection->body_bytes > body_bytes + slice_bytes / 8 * 7
+                              ? BODY_READ_BYTES
+                              : READ_BYTES;
+        }
         connection->keepalive.has_received = true;
         if (connection->writing == NULL && connection->out_bytes >= HTTP2_WRITE_BYTES) {
             /*
@@ -311,6 +321,7 @@ static void check_connection(struct http2_connection *connection, struct ms_inst
         return;
     }
     connection->checked_at = now;
+    http2_answer_probe(connection);
     if (connection->writing != NULL &&
         ms_clock_elapsed_ms(connection->write_at, now) > connection->base->send_timeout_ms) {
         /*
@@ -435,6 +446,7 @@ static void set_options(nghttp2_option *option)
      * http2_flow.h.
      */
     nghttp2_option_set_no_auto_window_update(option, 1);
+    nghttp2_option_set_no_auto_ping_ack(option, 1);
     nghttp2_option_set_no_closed_streams(option, 1);
     /* Disable libnghttp2's header validation. h2_header_check.c validates the headers instead. */
     nghttp2_option_set_no_http_messaging(option, 1);

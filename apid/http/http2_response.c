@@ -8,6 +8,7 @@
 
 #include <assert.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "apid/http/cors.h"
 #include "apid/http/dispatch.h"
@@ -94,20 +95,20 @@ static void write_frame_header(uint8_t *dst, size_t len_bytes, uint8_t type, uin
     ms_be_put_u32(dst + 5, (uint32_t)id);
 }
 
-/* Returns true if send_grpc_end() can send the rest of the response with one DATA frame. */
-static bool can_send_grpc_end(const struct http2_stream *stream, size_t capacity_bytes)
+/* Returns true if a DATA frame of len_bytes is the last one of a successful gRPC call. */
+static bool is_grpc_end(const struct http2_stream *stream, size_t len_bytes)
 {
-    const size_t len_bytes = stream->base.send_queue.len_bytes;
     const nghttp2_nv *trailer = &stream->trailers[0];
 
-    return stream->response_ended && len_bytes > 0 && len_bytes <= capacity_bytes &&
+    return stream->response_ended && len_bytes > 0 &&
+           len_bytes == stream->base.send_queue.len_bytes &&
            !stream->connection->has_new_settings && stream->trailer_count == 1 &&
            h2o_memis(trailer->name, trailer->namelen, H2O_STRLIT("grpc-status")) &&
            h2o_memis(trailer->value, trailer->valuelen, H2O_STRLIT("0"));
 }
 
 /*
- * Writes the last DATA frame of a successful gRPC call, and the call's trailers.
+ * Writes a DATA frame straight to the output buffer, and the trailers if it ends a gRPC call.
  *
  * The trailers are constant, but encoding them with libnghttp2 would take about a tenth of a short
  * call's instructions. read_response_body() therefore tells libnghttp2 that the DATA frame ends the
@@ -115,8 +116,8 @@ static bool can_send_grpc_end(const struct http2_stream *stream, size_t capacity
  * trailers as a HEADERS frame with that flag. That frame affects neither flow control nor the
  * header compression table, so libnghttp2's state stays correct.
  */
-static int send_grpc_end(nghttp2_session *session, nghttp2_frame *frame, const uint8_t *header,
-                         size_t len_bytes, nghttp2_data_source *source, void *ctx)
+static int send_data(nghttp2_session *session, nghttp2_frame *frame, const uint8_t *header,
+                     size_t len_bytes, nghttp2_data_source *source, void *ctx)
 {
     /*
      * The trailer "grpc-status: 0" as a literal header field without indexing (RFC 7541 6.2.2). The
@@ -124,41 +125,45 @@ static int send_grpc_end(nghttp2_session *session, nghttp2_frame *frame, const u
      */
     static const char fields[] = "\0\013grpc-status\0010";
     const size_t fields_bytes = sizeof(fields) - 1;
+    const bool has_trailers = is_grpc_end(source->ptr, len_bytes);
     struct http2_connection *connection = ctx;
-    uint8_t *data = http2_extend_output(connection, FRAME_HEADER_BYTES + len_bytes +
-                                                        FRAME_HEADER_BYTES + fields_bytes);
-    uint8_t *trailers = data + FRAME_HEADER_BYTES + len_bytes;
+    uint8_t *data = http2_extend_output(connection, FRAME_HEADER_BYTES + len_bytes);
 
     (void)session;
     (void)header;
-    write_frame_header(data, len_bytes, NGHTTP2_DATA, NGHTTP2_FLAG_NONE, frame->hd.stream_id);
+    write_frame_header(data, len_bytes, NGHTTP2_DATA,
+                       has_trailers ? NGHTTP2_FLAG_NONE : frame->hd.flags, frame->hd.stream_id);
     (void)move_body(source->ptr, data + FRAME_HEADER_BYTES, len_bytes);
-    write_frame_header(trailers, fields_bytes, NGHTTP2_HEADERS,
-                       NGHTTP2_FLAG_END_HEADERS | NGHTTP2_FLAG_END_STREAM, frame->hd.stream_id);
-    memcpy(trailers + FRAME_HEADER_BYTES, fields, fields_bytes);
+    if (has_trailers) {
+        data = http2_extend_output(connection, FRAME_HEADER_BYTES + fields_bytes);
+        write_frame_header(data, fields_bytes, NGHTTP2_HEADERS,
+                           NGHTTP2_FLAG_END_HEADERS | NGHTTP2_FLAG_END_STREAM, frame->hd.stream_id);
+        memcpy(data + FRAME_HEADER_BYTES, fields, fields_bytes);
+    }
     return connection->out_bytes < HTTP2_WRITE_BYTES ? 0 : NGHTTP2_ERR_PAUSE;
 }
 
-/* Data callback through which libnghttp2 reads the next bytes of the response body. */
+/* Tells libnghttp2 the length of the next DATA frame, which send_data() then writes at once. */
 static ssize_t read_response_body(nghttp2_session *session, int32_t id, uint8_t *buf,
                                   size_t capacity_bytes, uint32_t *flags,
                                   nghttp2_data_source *source, void *ctx)
 {
     struct http2_stream *stream = source->ptr;
-    size_t moved_bytes;
+    const size_t len_bytes = MIN(stream->base.send_queue.len_bytes, capacity_bytes);
 
+    (void)buf;
     (void)ctx;
-    if (can_send_grpc_end(stream, capacity_bytes)) {
-        *flags |= NGHTTP2_DATA_FLAG_EOF | NGHTTP2_DATA_FLAG_NO_COPY;
-        return (ssize_t)stream->base.send_queue.len_bytes;
+    *flags |= len_bytes > 0 ? NGHTTP2_DATA_FLAG_NO_COPY : NGHTTP2_DATA_FLAG_NONE;
+    if (is_grpc_end(stream, len_bytes)) {
+        *flags |= NGHTTP2_DATA_FLAG_EOF;
+        return (ssize_t)len_bytes;
     }
-    moved_bytes = move_body(stream, buf, capacity_bytes);
-    if (stream->base.send_queue.first != NULL) {
-        return (ssize_t)moved_bytes;
+    if (len_bytes < stream->base.send_queue.len_bytes) {
+        return (ssize_t)len_bytes;
     }
     if (!stream->response_ended) {
         http_queue_on_sent(&stream->base);
-        return moved_bytes > 0 ? (ssize_t)moved_bytes : NGHTTP2_ERR_DEFERRED;
+        return len_bytes > 0 ? (ssize_t)len_bytes : NGHTTP2_ERR_DEFERRED;
     }
     *flags |= NGHTTP2_DATA_FLAG_EOF;
     if (stream->trailer_count > 0) {
@@ -167,7 +172,7 @@ static ssize_t read_response_body(nghttp2_session *session, int32_t id, uint8_t 
             return NGHTTP2_ERR_CALLBACK_FAILURE;
         }
     }
-    return (ssize_t)moved_bytes;
+    return (ssize_t)len_bytes;
 }
 
 /*
@@ -320,5 +325,5 @@ void http2_end(struct http_exchange *exchange, const struct response *end)
 
 void http2_response_setup(nghttp2_session_callbacks *callbacks)
 {
-    nghttp2_session_callbacks_set_send_data_callback(callbacks, send_grpc_end);
+    nghttp2_session_callbacks_set_send_data_callback(callbacks, send_data);
 }

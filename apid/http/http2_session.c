@@ -3,6 +3,8 @@
  */
 #include "apid/http/http2_session.h"
 
+#include <string.h>
+
 /*
  * Memory allowance per stream. Multiplied by the maximum number of streams, it gives the memory
  * limit for the streams of one connection.
@@ -12,6 +14,13 @@
 
 /* Initial capacity of the output buffer. */
 #define WRITE_BYTES_START 2048
+
+/*
+ * The payload of a probe, and the data that its answer waits for. That is well below what makes the
+ * client enlarge its first window of 64 KiB, so a large response is measured at once.
+ */
+static const uint8_t probe[] = {2, 4, 16, 16, 9, 14, 7, 7};
+#define PROBED_BYTES_MIN ((size_t)24 << 10)
 
 void http2_schedule_flush(struct http2_connection *connection)
 {
@@ -49,7 +58,7 @@ void http2_charge(struct http2_connection *connection, int32_t cost)
     }
 }
 
-void http2_limit_pings(struct http2_connection *connection, const nghttp2_frame *frame)
+static void limit_pings(struct http2_connection *connection)
 {
     static const char reason[] = "too_many_pings";
     /*
@@ -58,8 +67,7 @@ void http2_limit_pings(struct http2_connection *connection, const nghttp2_frame 
      */
     const bool is_needless = connection->stream_count == 0 && connection->base->tls == NULL;
 
-    if (frame->hd.type != NGHTTP2_PING || (frame->hd.flags & NGHTTP2_FLAG_ACK) != 0 ||
-        connection->credit < 0 ||
+    if (connection->credit < 0 ||
         keepalive_allows_ping(&connection->keepalive, &connection->server->options.keepalive,
                               is_needless, ms_clock_now())) {
         return;
@@ -73,6 +81,43 @@ void http2_limit_pings(struct http2_connection *connection, const nghttp2_frame 
                                 NGHTTP2_ENHANCE_YOUR_CALM, (const uint8_t *)reason,
                                 sizeof(reason) - 1);
     connection->credit = -1;
+}
+
+static void acknowledge(struct http2_connection *connection, const uint8_t *payload)
+{
+    if (nghttp2_submit_ping(connection->session, NGHTTP2_FLAG_ACK, payload) != 0) {
+        http2_charge(connection, HTTP2_CREDIT_MAX + 1); /* Too many answers are unread. */
+    }
+    http2_schedule_flush(connection);
+}
+
+void http2_answer_probe(struct http2_connection *connection)
+{
+    if (connection->holds_probe) {
+        connection->holds_probe = false;
+        connection->unprobed_bytes = 0;
+        acknowledge(connection, probe);
+    }
+}
+
+void http2_count_probed(struct http2_connection *connection, size_t len_bytes)
+{
+    connection->unprobed_bytes += len_bytes;
+    if (connection->unprobed_bytes >= PROBED_BYTES_MIN) {
+        http2_answer_probe(connection);
+    }
+}
+
+void http2_answer_ping(struct http2_connection *connection, const nghttp2_ping *ping)
+{
+    http2_answer_probe(connection); /* The answers keep their order. */
+    if (memcmp(ping->opaque_data, probe, sizeof(probe)) == 0) {
+        connection->holds_probe = true;
+        http2_count_probed(connection, 0);
+    } else {
+        acknowledge(connection, ping->opaque_data);
+    }
+    limit_pings(connection);
 }
 
 /*

@@ -72,6 +72,8 @@ struct http2_connection {
     bool is_exempt;      /* The client is neither held nor diverted. */
     int32_t last_run_id; /* The highest ID of a stream whose request may have had an effect. */
     struct keepalive keepalive;
+    bool holds_probe;      /* See http2_answer_ping(). */
+    size_t unprobed_bytes; /* The data that was sent since the last answer to a probe. */
 
     uint8_t *out; /* Buffer that collects frames for the next write. */
     size_t out_bytes;
@@ -162,10 +164,20 @@ uint8_t *http2_extend_output(struct http2_connection *connection, size_t len_byt
 void http2_charge(struct http2_connection *connection, int32_t cost);
 
 /*
- * Closes the connection if the client sends PING frames too often, using the GOAWAY frame that gRPC
- * clients know as "too_many_pings". Does nothing for other frame types.
+ * Handles a PING from the client. Closes the connection if they come too often, using the GOAWAY
+ * frame that gRPC clients know as "too_many_pings".
+ *
+ * gRPC's Go client measures the bandwidth with a probe: a PING that follows any data, unless the
+ * last probe is unanswered. That would be one more wakeup for each small response. The answer
+ * therefore waits until there is enough data to measure.
  */
-void http2_limit_pings(struct http2_connection *connection, const nghttp2_frame *frame);
+void http2_answer_ping(struct http2_connection *connection, const nghttp2_ping *ping);
+
+/* Counts sent data, and answers a probe that waits for it. */
+void http2_count_probed(struct http2_connection *connection, size_t len_bytes);
+
+/* Answers a waiting probe, if there is one. Call it periodically, so that none waits for long. */
+void http2_answer_probe(struct http2_connection *connection);
 
 /* Returns true if the connection is not closing, and the memory limits allow another stream. */
 bool http2_may_open(const struct http2_connection *connection);

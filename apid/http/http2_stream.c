@@ -474,7 +474,9 @@ static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *
         } else {
             http2_charge(connection, FRAME_COST);
         }
-        http2_limit_pings(connection, frame);
+        if (frame->hd.type == NGHTTP2_PING && (frame->hd.flags & NGHTTP2_FLAG_ACK) == 0) {
+            http2_answer_ping(connection, &frame->ping);
+        }
         if (frame->hd.type == NGHTTP2_SETTINGS) {
             connection->has_new_settings = true;
             http2_read_settings(connection, &frame->settings);
@@ -532,6 +534,7 @@ static int on_frame_sent(nghttp2_session *session, const nghttp2_frame *frame, v
     }
     if (frame->hd.type == NGHTTP2_DATA) {
         connection->free_frames += REPLY_FRAMES + frame->hd.length / REPLY_BYTES;
+        http2_count_probed(connection, frame->hd.length);
     } else if (frame->hd.type == NGHTTP2_HEADERS) {
         connection->has_new_settings = false;
     }
