@@ -23,6 +23,8 @@ struct ms_kv_reader {
     int (*meta)(void *ctx, struct ms_store_meta *out);
     int (*get)(void *ctx, const uint8_t *key, size_t key_bytes, uint64_t revision,
                struct ms_kv *out);
+    /* Like `get` at revision 0, but out->value may be NULL. NULL if that would be no faster. */
+    int (*get_without_value)(void *ctx, const uint8_t *key, size_t key_bytes, struct ms_kv *out);
     int (*walk)(void *ctx, const struct ms_scan *range, ms_kv_visit *visit, void *visit_ctx);
     int (*history)(void *ctx, const struct ms_history_pos *from, ms_change_visit *visit,
                    void *visit_ctx);

@@ -95,7 +95,11 @@ static int read_compare(const struct ms_kv_reader *kv_reader, bool *any,
     int rc = MS_OK;
 
     if (ms_key_range_is_single(&compare->range)) {
-        rc = kv_reader->get(kv_reader->ctx, compare->range.key, compare->range.key_bytes, 0, &kv);
+        const struct ms_key_range *range = &compare->range;
+
+        rc = compare->target != MS_COMPARE_VALUE && kv_reader->get_without_value != NULL
+                 ? kv_reader->get_without_value(kv_reader->ctx, range->key, range->key_bytes, &kv)
+                 : kv_reader->get(kv_reader->ctx, range->key, range->key_bytes, 0, &kv);
         if (rc == MS_OK || rc == MS_ENOENT) {
             *holds = compare_holds(compare, rc == MS_OK ? &kv : NULL);
             rc = MS_OK;

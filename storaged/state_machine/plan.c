@@ -213,7 +213,8 @@ static int plan_put(const struct apply_view *view, const struct ms_op *op)
     size_t at = 0;
     int rc;
 
-    rc = apply_view_find(view, op->range.key, op->range.key_bytes, &kv);
+    rc = apply_view_find(view, op->range.key, op->range.key_bytes,
+                         (op->flags & (MS_OP_PREV_KV | MS_OP_IGNORE_VALUE)) != 0, &kv);
     if (rc == MS_ENOENT) {
         current = NULL;
     } else if (rc != MS_OK) {
@@ -265,7 +266,7 @@ static int find_deleted(const struct apply_view *view, const struct ms_op *op,
             apply_view_scan(view, &op->range, !delete_scan->returns_kvs, on_delete, delete_scan));
         return delete_scan->rc;
     }
-    rc = apply_view_find(view, op->range.key, op->range.key_bytes, &kv);
+    rc = apply_view_find(view, op->range.key, op->range.key_bytes, delete_scan->returns_kvs, &kv);
     if (rc == MS_ENOENT) {
         return MS_OK;
     }

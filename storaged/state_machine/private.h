@@ -423,10 +423,10 @@ bool apply_plan_changes_key(struct apply_plan *plan, size_t effect_count, const 
 
 /*
  * Looks up a key as if the changes in apply->plan were already made. Returns MS_ENOENT if the key
- * does not exist. *out is valid until the next call.
+ * does not exist. *out is valid until the next call. Without needs_value, out->value may be NULL.
  */
 int apply_view_find(const struct apply_view *view, const uint8_t *key, size_t key_bytes,
-                    struct ms_kv *out);
+                    bool needs_value, struct ms_kv *out);
 
 /*
  * Scans a range as if the changes in apply->plan were already made. If the `bare` argument is true,

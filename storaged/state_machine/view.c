@@ -17,12 +17,15 @@
 /* ---- stored state ---- */
 
 static int find_before(const struct apply_view *view, const uint8_t *key, size_t key_bytes,
-                       struct ms_kv *out)
+                       bool needs_value, struct ms_kv *out)
 {
     struct engine *engine = view->apply->engine;
 
-    return view->in_batch ? engine_find(engine, key, key_bytes, out, view->err)
-                          : engine_get(engine, key, key_bytes, view->at, out, view->err);
+    if (!view->in_batch) {
+        return engine_get(engine, key, key_bytes, view->at, out, view->err);
+    }
+    return needs_value ? engine_find(engine, key, key_bytes, out, view->err)
+                       : engine_find_without_value(engine, key, key_bytes, out, view->err);
 }
 
 /* ---- stored state with planned effects ---- */
@@ -164,13 +167,13 @@ static struct ms_kv put_kv(const struct apply_view *view, const struct apply_eff
 }
 
 int apply_view_find(const struct apply_view *view, const uint8_t *key, size_t key_bytes,
-                    struct ms_kv *out)
+                    bool needs_value, struct ms_kv *out)
 {
     struct apply_plan *plan = &view->apply->plan;
     const struct apply_effect *effect = find_effect(plan, plan->effect_count, key, key_bytes);
 
     if (effect == NULL) {
-        return find_before(view, key, key_bytes, out);
+        return find_before(view, key, key_bytes, needs_value, out);
     }
     if (effect->op->kind != MS_OP_PUT) {
         return MS_ENOENT;
@@ -332,8 +335,14 @@ static int view_get(void *ctx, const uint8_t *key, size_t key_bytes, uint64_t re
     const struct apply_view *view = ctx;
 
     return revision == 0
-               ? apply_view_find(view, key, key_bytes, out)
+               ? apply_view_find(view, key, key_bytes, true, out)
                : engine_get(view->apply->engine, key, key_bytes, revision, out, view->err);
+}
+
+static int view_get_without_value(void *ctx, const uint8_t *key, size_t key_bytes,
+                                  struct ms_kv *out)
+{
+    return apply_view_find(ctx, key, key_bytes, false, out);
 }
 
 static int view_walk(void *ctx, const struct ms_scan *range, ms_kv_visit *visit, void *visit_ctx)
@@ -346,6 +355,9 @@ static int view_walk(void *ctx, const struct ms_scan *range, ms_kv_visit *visit,
 
 struct ms_kv_reader apply_view_source(const struct apply_view *view)
 {
-    return (struct ms_kv_reader){
-        .meta = view_meta, .get = view_get, .walk = view_walk, .ctx = (void *)(uintptr_t)view};
+    return (struct ms_kv_reader){.meta = view_meta,
+                                 .get = view_get,
+                                 .get_without_value = view_get_without_value,
+                                 .walk = view_walk,
+                                 .ctx = (void *)(uintptr_t)view};
 }

@@ -14,7 +14,8 @@
 
 static size_t item_bytes(const struct ms_kv *kv)
 {
-    return sizeof(struct rocks_change_item) + kv->key_bytes + kv->value_bytes;
+    return sizeof(struct rocks_change_item) + kv->key_bytes +
+           (kv->value != NULL ? kv->value_bytes : 0);
 }
 
 struct rocks_change_item *rocks_change_item_create(const struct engine_change *change)
@@ -27,11 +28,12 @@ struct rocks_change_item *rocks_change_item_create(const struct engine_change *c
     }
     *item = (struct rocks_change_item){.change = *change};
     memcpy(item->data, kv->key, kv->key_bytes);
-    if (kv->value_bytes > 0) {
+    if (kv->value != NULL) {
         memcpy(item->data + kv->key_bytes, kv->value, kv->value_bytes);
     }
     item->change.kv.key = item->data;
-    item->change.kv.value = item->data + kv->key_bytes;
+    item->change.kv.value =
+        kv->value != NULL || kv->value_bytes == 0 ? item->data + kv->key_bytes : NULL;
     item->change.kv.sub = change->sub;
     item->change.old = NULL;
     return item;
@@ -115,9 +117,10 @@ struct rocks_change_item *rocks_change_map_find(struct rocks_change_map *map, co
     return item;
 }
 
-void rocks_change_map_remove(struct rocks_change_map *map, const uint8_t *key, size_t key_bytes)
+struct rocks_change_item *rocks_change_map_take(struct rocks_change_map *map, const uint8_t *key,
+                                                size_t key_bytes)
 {
-    free(take(map, rocks_change_map_find(map, key, key_bytes)));
+    return take(map, lookup(map, ms_hash_table_hash(&map->by_key, key, key_bytes), key, key_bytes));
 }
 
 struct rocks_change_item *rocks_change_map_take_oldest(struct rocks_change_map *map)

@@ -1,7 +1,7 @@
 /*
  * Change map: holds a copy of the newest change of each key, ordered by last use.
  *
- * The RocksDB engine has two change maps. One is the key cache. The other holds the changes of the
+ * The key cache consists of change maps. Another one holds the changes of the RocksDB engine's
  * current write batch, so that lookups can see them before RocksDB has committed the batch. An
  * engine commit moves the batch's items to the key cache without copying them.
  */
@@ -22,7 +22,8 @@ struct rocks_change_item {
     struct ms_queue_node by_age;
     uint64_t hash;
     struct engine_rev
-        replaced; /* The version that this change replaced, or revision 0 if unknown. */
+        replaced;      /* The version that this change replaced, or revision 0 if unknown. */
+    bool is_separated; /* The value is in the values column family, so it may be left out here. */
     struct engine_change change; /* The key and value of this change point into the `data` field. */
     uint8_t data[];
 };
@@ -34,7 +35,8 @@ struct rocks_change_map {
     size_t bytes;           /* Total size of all items. */
 };
 
-/* Returns a new item with a copy of `change`, or NULL if allocation fails. */
+/* Returns a new item with a copy of `change`, or NULL if allocation fails. The value may be NULL.
+ */
 struct rocks_change_item *rocks_change_item_create(const struct engine_change *change);
 
 /* Initializes an empty map. Returns MS_OK or MS_ENOMEM. */
@@ -56,8 +58,9 @@ void rocks_change_map_add(struct rocks_change_map *map, struct rocks_change_item
 struct rocks_change_item *rocks_change_map_find(struct rocks_change_map *map, const uint8_t *key,
                                                 size_t key_bytes);
 
-/* Removes and frees the item for `key`, if there is one. */
-void rocks_change_map_remove(struct rocks_change_map *map, const uint8_t *key, size_t key_bytes);
+/* Removes and returns the item for `key`, which the caller then owns, or returns NULL. */
+struct rocks_change_item *rocks_change_map_take(struct rocks_change_map *map, const uint8_t *key,
+                                                size_t key_bytes);
 
 /*
  * Removes and returns the least recently used item, which the caller then owns. Returns NULL if the

@@ -304,8 +304,9 @@ void rocks_engine_key_cache(const struct engine *base, struct rocks_engine_key_c
     const struct rocks_key_cache *cache = &((const struct rocks_engine *)base)->key_cache;
 
     assert(base->ops == &rocks_engine_ops);
-    *out = (struct rocks_engine_key_cache){
-        .hits = cache->hits, .misses = cache->misses, .bytes = cache->map.bytes};
+    *out = (struct rocks_engine_key_cache){.hits = cache->hits,
+                                           .misses = cache->misses,
+                                           .bytes = cache->map.bytes + cache->replaced.bytes};
 }
 
 uint64_t rocks_engine_flushes(const struct engine *base)

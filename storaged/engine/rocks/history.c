@@ -110,7 +110,7 @@ int rocks_engine_load(struct engine *base, struct ms_kv *kv, struct ms_err *err)
         *kv = cached->change.kv;
         kv->key = change.kv.key;
         kv->sub = change.kv.sub;
-        return MS_OK;
+        return rocks_engine_load_value(engine, kv, true, err);
     }
     rocks_value_release(engine->db, &engine->held_value);
     MS_TRY(rocks_engine_load_change(engine, NULL, &engine->seek_key, &change, &engine->held_value,

@@ -257,6 +257,13 @@ static inline bool rocks_engine_separates(const struct rocks_engine *engine)
     return engine->conversion.stage != ROCKS_CONVERSION_OFF;
 }
 
+/* Returns true if the value of `kv` is separated when it is written now. */
+static inline bool rocks_engine_separates_value(const struct rocks_engine *engine,
+                                                const struct ms_kv *kv)
+{
+    return kv->value_bytes >= ROCKS_LAYOUT_LARGE_BYTES && rocks_engine_separates(engine);
+}
+
 /*
  * Adds the row of one version to the current write batch, and a second row if its value is to be
  * separated. `key` is the complete key in the versions column family.

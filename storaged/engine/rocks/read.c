@@ -95,20 +95,33 @@ int rocks_engine_check_revision(const struct rocks_engine *engine, uint64_t revi
     return MS_OK;
 }
 
-/* Adds the newest version of a key to the key cache. Called after a cache miss. */
-static void cache_version(struct rocks_engine *engine, const struct rocks_version *version)
+/* Loads the value of a version of `key`, and caches it as the newest one if asked to. */
+static int finish_get(struct rocks_engine *engine, struct ms_bytes key,
+                      struct engine_change version, bool caches, struct ms_kv *out,
+                      struct ms_err *err)
 {
-    const struct engine_change change = {
-        .kv = version->kv, .sub = version->rev.sub, .tombstone = version->rev.tombstone};
+    const bool is_separated = rocks_layout_is_separated(&version.kv);
 
-    rocks_key_cache_put(&engine->key_cache, &change);
+    /* A view serves long reads, such as the previous values of a large delete. */
+    MS_TRY(rocks_engine_load_value(engine, &version.kv, engine->owner != engine, err));
+    memmove(engine->found_key, key.data, key.len_bytes);
+    version.kv.key = engine->found_key;
+    version.kv.key_bytes = key.len_bytes;
+    if (caches) {
+        rocks_key_cache_put(&engine->key_cache, &version, is_separated);
+    }
+    if (version.tombstone) {
+        return MS_ENOENT;
+    }
+    *out = version.kv;
+    return MS_OK;
 }
 
 /*
  * Fast path for reading a cached key at an older revision, which a watch does for every event. The
  * key cache records which version `newest` replaced. If that version was current at `revision`,
- * this function reads its row directly, which is faster than a seek. Returns false if the caller
- * must seek instead.
+ * this function takes it from the cache, or reads its row directly, which is faster than a seek.
+ * Returns false if the caller must seek instead.
  */
 static bool get_replaced(struct rocks_engine *engine, const struct ms_kv *newest, uint64_t revision,
                          struct ms_kv *out)
@@ -122,6 +135,9 @@ static bool get_replaced(struct rocks_engine *engine, const struct ms_kv *newest
 
     if (item->replaced.revision == 0 || item->replaced.revision > revision) {
         return false;
+    }
+    if (rocks_key_cache_find_replaced(&engine->key_cache, &change.kv, out)) {
+        return true;
     }
     rocks_value_release(engine->db, &engine->held_value);
     /*
@@ -159,6 +175,11 @@ int rocks_engine_get(struct engine *base, const uint8_t *key, size_t key_bytes, 
             }
         } else if (cached.tombstone) {
             return MS_ENOENT;
+        } else if (rocks_layout_is_separated(&cached.kv)) {
+            return finish_get(engine, ms_bytes_of(key, key_bytes), cached,
+                              revision == 0 &&
+                                  cached.kv.value_bytes <= ROCKS_KEY_CACHE_VALUE_BYTES_MAX,
+                              out, err);
         } else {
             *out = cached.kv;
             return MS_OK;
@@ -168,19 +189,9 @@ int rocks_engine_get(struct engine *base, const uint8_t *key, size_t key_bytes, 
     rocks_layout_set_key(&engine->seek_key, key, key_bytes);
     MS_TRY(rocks_engine_seek(engine, point_iter, revision == 0 ? UINT64_MAX : revision, &version,
                              err));
-    /* A view serves long reads, such as the previous values of a large delete. */
-    MS_TRY(rocks_engine_load_value(engine, &version.kv, engine->owner != engine, err));
-    memcpy(engine->found_key, key, key_bytes);
-    version.kv.key = engine->found_key;
-    version.kv.key_bytes = key_bytes;
-    if (revision == 0) {
-        cache_version(engine, &version);
-    }
-    if (version.rev.tombstone) {
-        return MS_ENOENT;
-    }
-    *out = version.kv;
-    return MS_OK;
+    cached = (struct engine_change){
+        .kv = version.kv, .sub = version.rev.sub, .tombstone = version.rev.tombstone};
+    return finish_get(engine, ms_bytes_of(key, key_bytes), cached, revision == 0, out, err);
 }
 
 /* ---- changes ------------------------------------------------------------------------------- */

@@ -152,7 +152,7 @@ int rocks_engine_commit_staged(struct rocks_engine *engine, struct ms_err *err)
      * Clear the key cache, which may now be stale. A normal commit updates the cache with the
      * batch's changes, but a large batch does not keep its changes in memory.
      */
-    rocks_change_map_clear(&engine->key_cache.map);
+    rocks_key_cache_clear(&engine->key_cache);
     if (rc != MS_OK) {
         return rc;
     }

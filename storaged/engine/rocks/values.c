@@ -19,7 +19,7 @@ void rocks_engine_put_version(struct rocks_engine *engine, struct ms_bytes key,
     struct ms_bytes row[] = {{header, sizeof(header)}, {kv->value, kv->value_bytes}};
     uint8_t rev[ROCKS_LAYOUT_REV_BYTES];
 
-    if (kv->value_bytes < ROCKS_LAYOUT_LARGE_BYTES || !rocks_engine_separates(engine)) {
+    if (!rocks_engine_separates_value(engine, kv)) {
         row[0].len_bytes = rocks_layout_encode_header(kv, change->tombstone, header);
         rocks_batch_put(engine->batch, ROCKS_LAYOUT_VERSIONS, key.data, key.len_bytes, row, 2);
         return;

@@ -186,6 +186,7 @@ int rocks_engine_change(struct engine *base, const struct engine_change *change,
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate memory for an engine batch");
     }
     copy->replaced = (struct engine_rev){.revision = prev.revision, .sub = prev.sub};
+    copy->is_separated = rocks_engine_separates_value(engine, kv);
     rocks_change_map_add(&engine->batch_index, copy);
     /*
      * Use the private copy of the change from here on. The original value may be in shared memory,

@@ -34,9 +34,9 @@ Test(rocks_key_cache, last_version_that_was_put_is_found)
     for (size_t bytes = 0; bytes <= sizeof(value); bytes += 60) {
         /* Use both growing and shrinking values. */
         change = change_of(&key, value, sizeof(value) - bytes, 10 + bytes);
-        rocks_key_cache_put(&cache, &change);
+        rocks_key_cache_put(&cache, &change, false);
         change = change_of(&key, value, bytes, 1000 + bytes);
-        rocks_key_cache_put(&cache, &change);
+        rocks_key_cache_put(&cache, &change, false);
         cr_assert(rocks_key_cache_find(&cache, key.data, key.bytes, &found));
         cr_assert_eq(found.kv.mod_revision, 1000 + bytes);
         cr_assert_eq(found.kv.value_bytes, bytes);
@@ -47,7 +47,7 @@ Test(rocks_key_cache, last_version_that_was_put_is_found)
     cr_assert_not(rocks_key_cache_find(&cache, other.data, other.bytes, &found));
     change = change_of(&key, NULL, 0, 5000);
     change.tombstone = true;
-    rocks_key_cache_put(&cache, &change);
+    rocks_key_cache_put(&cache, &change, false);
     cr_assert(rocks_key_cache_find(&cache, key.data, key.bytes, &found));
     cr_assert(found.tombstone);
     rocks_key_cache_fini(&cache);
@@ -68,10 +68,10 @@ Test(rocks_key_cache, large_values_are_not_cached)
     fixture_key_of(1, &key);
     MUST(rocks_key_cache_init(&cache, BYTES));
     change = change_of(&key, value, sizeof(value) - 1, 2);
-    rocks_key_cache_put(&cache, &change);
+    rocks_key_cache_put(&cache, &change, false);
     cr_assert(rocks_key_cache_find(&cache, key.data, key.bytes, &found));
     change = change_of(&key, value, sizeof(value), 3);
-    rocks_key_cache_put(&cache, &change);
+    rocks_key_cache_put(&cache, &change, false);
     cr_assert_not(rocks_key_cache_find(&cache, key.data, key.bytes, &found));
     cr_assert_eq(cache.map.bytes, 0);
     rocks_key_cache_fini(&cache);
@@ -95,7 +95,7 @@ Test(rocks_key_cache, stays_within_its_size_limit)
 
         fixture_key_of(number, &key);
         change = change_of(&key, value, fixture_below(&random, sizeof(value)), revision);
-        rocks_key_cache_put(&cache, &change);
+        rocks_key_cache_put(&cache, &change, false);
         revisions[number] = revision;
         cr_assert_leq(cache.map.bytes, BYTES);
     }
@@ -132,7 +132,7 @@ Test(rocks_key_cache, a_committed_batch_replaces_or_evicts_cached_versions)
     for (size_t i = 0; i < 2; i++) {
         fixture_key_of(i + 1, &keys[i]);
         change = change_of(&keys[i], value, 1, 2);
-        rocks_key_cache_put(&cache, &change);
+        rocks_key_cache_put(&cache, &change, false);
         change = change_of(&keys[i], value, i * sizeof(value), 3);
         rocks_change_map_add(&batch, rocks_change_item_create(&change));
     }
@@ -141,6 +141,59 @@ Test(rocks_key_cache, a_committed_batch_replaces_or_evicts_cached_versions)
     cr_assert(rocks_key_cache_find(&cache, keys[0].data, keys[0].bytes, &change));
     cr_assert_eq(change.kv.mod_revision, 3);
     cr_assert_not(rocks_key_cache_find(&cache, keys[1].data, keys[1].bytes, &change));
+    rocks_change_map_fini(&batch);
+    rocks_key_cache_fini(&cache);
+}
+
+Test(rocks_key_cache, a_separated_value_leaves_a_reference)
+{
+    static uint8_t value[ROCKS_KEY_CACHE_VALUE_BYTES_MAX + 1];
+    struct rocks_key_cache cache;
+    struct engine_change change;
+    struct fixture_key key;
+
+    MUST(rocks_key_cache_init(&cache, BYTES));
+    for (uint32_t i = 0; i < 50; i++) {
+        fixture_key_of(i, &key);
+        change = change_of(&key, value, i == 49 ? sizeof(value) : 2000, 2 + i);
+        rocks_key_cache_put(&cache, &change, true);
+        cr_assert_leq(cache.map.bytes, BYTES);
+    }
+    for (uint32_t i = 0; i < 50; i++) {
+        fixture_key_of(i, &key);
+        cr_assert(rocks_key_cache_find(&cache, key.data, key.bytes, &change));
+        cr_assert_eq(change.kv.mod_revision, 2 + i);
+        cr_assert_geq(change.kv.value_bytes, 2000);
+        cr_assert(change.kv.value == NULL || (i > 0 && i < 49));
+        cr_assert(change.kv.value != NULL || i != 48);
+    }
+    rocks_key_cache_fini(&cache);
+}
+
+Test(rocks_key_cache, a_replaced_version_is_found_by_its_revision)
+{
+    struct rocks_key_cache cache;
+    struct rocks_change_map batch;
+    struct fixture_key key;
+    struct ms_kv found;
+
+    fixture_key_of(1, &key);
+    MUST(rocks_key_cache_init(&cache, BYTES));
+    MUST(rocks_change_map_init(&batch));
+    for (uint64_t revision = 2; revision <= 4; revision++) {
+        const struct engine_change change =
+            change_of(&key, (const uint8_t *)"value", revision, revision);
+
+        rocks_change_map_add(&batch, rocks_change_item_create(&change));
+        rocks_key_cache_take_all(&cache, &batch);
+    }
+    for (uint64_t revision = 2; revision <= 4; revision++) {
+        const struct ms_kv wanted = change_of(&key, NULL, 0, revision).kv;
+
+        cr_assert_eq(rocks_key_cache_find_replaced(&cache, &wanted, &found), revision == 3);
+    }
+    cr_assert_eq(found.value_bytes, 3);
+    cr_assert_arr_eq(found.value, "val", 3);
     rocks_change_map_fini(&batch);
     rocks_key_cache_fini(&cache);
 }

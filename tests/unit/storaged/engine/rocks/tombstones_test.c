@@ -101,7 +101,7 @@ static void read_one_key(void)
 {
     struct ms_kv kv;
 
-    rocks_change_map_clear(&((struct rocks_engine *)engine)->key_cache.map);
+    rocks_key_cache_clear(&((struct rocks_engine *)engine)->key_cache);
     cr_assert_eq(engine_get(engine, (const uint8_t *)"q0", 2, 0, &kv, NULL), MS_ENOENT);
 }
 
