@@ -6,6 +6,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdint.h>
 #include <sys/eventfd.h>
@@ -125,4 +126,12 @@ bool ms_work_thread_collect(struct ms_work_thread *work)
     }
     work->busy = false;
     return true;
+}
+
+void ms_work_thread_wait(struct ms_work_thread *work)
+{
+    do {
+        /* After an error, such as EINTR, the loop polls again. */
+        (void)poll(&(struct pollfd){.fd = work->done_fd, .events = POLLIN}, 1, -1);
+    } while (!ms_work_thread_collect(work));
 }

@@ -60,4 +60,7 @@ void ms_work_thread_start(struct ms_work_thread *work);
  */
 bool ms_work_thread_collect(struct ms_work_thread *work);
 
+/* Waits for the job, which must have been started, and collects it. */
+void ms_work_thread_wait(struct ms_work_thread *work);
+
 #endif

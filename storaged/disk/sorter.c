@@ -44,13 +44,13 @@
 
 /* One record in the buffer. */
 struct entry {
-    uint64_t prefix; /* See prefix_of(). */
+    uint64_t prefix[2]; /* See key_word(). */
     const uint8_t *record;
 };
 
 /* A sorted sequence of records in the file. */
 struct run {
-    struct ms_heap_node node; /* Must be first. Its key is the prefix of the current record. */
+    struct ms_heap_node node; /* Must be first. Its key is key_word() of the current record. */
     uint64_t start;
     uint64_t end;
     uint64_t offset; /* File offset of the current record. */
@@ -109,14 +109,16 @@ static uint64_t checksum_of(const uint8_t *record)
     return XXH3_64bits(record + CHECKSUM_BYTES, size_of(record) - CHECKSUM_BYTES);
 }
 
-/* Returns the start of the key as a number. It decides many comparisons without a cache miss. */
-static uint64_t prefix_of(const uint8_t *record)
+/* Returns 8 bytes of the key as a number. The first ones decide comparisons without a cache miss.
+ */
+static uint64_t key_word(const uint8_t *record, size_t number)
 {
     const struct sorter_item item = item_of(record);
-    uint8_t prefix[sizeof(uint64_t)] = {0};
+    uint8_t word[sizeof(uint64_t)] = {0};
+    const size_t at = MIN(item.key_bytes, number * sizeof(word));
 
-    memcpy(prefix, item.key, MIN(item.key_bytes, sizeof(prefix)));
-    return ms_be_get_u64(prefix);
+    memcpy(word, item.key + at, MIN(item.key_bytes - at, sizeof(word)));
+    return ms_be_get_u64(word);
 }
 
 static int compare_records(const uint8_t *left, const uint8_t *right)
@@ -133,8 +135,10 @@ static int compare_entries(const void *left, const void *right)
     const struct entry *a = left;
     const struct entry *b = right;
 
-    if (a->prefix != b->prefix) {
-        return a->prefix < b->prefix ? -1 : 1;
+    for (size_t i = 0; i < 2; i++) {
+        if (a->prefix[i] != b->prefix[i]) {
+            return a->prefix[i] < b->prefix[i] ? -1 : 1;
+        }
     }
     return compare_records(a->record, b->record);
 }
@@ -314,7 +318,8 @@ int sorter_add(struct sorter *sorter, const struct sorter_item *item, struct ms_
     record = sorter->buffer + sorter->used_bytes;
     wire = ms_wire_writer(record, record_bytes);
     wire_record(&wire, (struct sorter_item *)item);
-    sorter->entries[sorter->entry_count++] = (struct entry){prefix_of(record), record};
+    sorter->entries[sorter->entry_count++] =
+        (struct entry){{key_word(record, 0), key_word(record, 1)}, record};
     sorter->used_bytes += record_bytes;
     sorter->record_bytes_max = MAX(sorter->record_bytes_max, record_bytes);
     return MS_OK;
@@ -369,7 +374,7 @@ static int start_merge(struct sorter *sorter, struct ms_err *err)
         run->window = sorter->buffer + i * sorter->window_bytes;
         run->offset = run->window_offset = run->window_end = run->start;
         MS_TRY(load_record(sorter, run, err));
-        run->node.key = prefix_of(current_record(run));
+        run->node.key = key_word(current_record(run), 0);
         if (ms_heap_add(&sorter->heap, &run->node) != MS_OK) {
             return out_of_memory(err);
         }
@@ -399,7 +404,7 @@ static int advance(struct sorter *sorter, struct run *run, struct ms_err *err)
     }
     run->offset += size_of(current_record(run));
     MS_TRY(load_record(sorter, run, err));
-    ms_heap_set_key(&sorter->heap, &run->node, prefix_of(current_record(run)));
+    ms_heap_set_key(&sorter->heap, &run->node, key_word(current_record(run), 0));
     return MS_OK;
 }
 

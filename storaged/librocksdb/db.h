@@ -420,6 +420,9 @@ struct rocks_stats {
  */
 bool rocks_has_backlog(struct rocks *db, size_t cf);
 
+/* Turns the calling thread's counters on or off. They slow down every comparison of keys. */
+void rocks_set_counting(const struct rocks *db, bool is_on);
+
 /* Returns the number of tombstones that the calling thread's iterators have stepped over. */
 uint64_t rocks_tombstone_steps(const struct rocks *db);
 

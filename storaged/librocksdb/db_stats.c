@@ -73,6 +73,11 @@ static uint64_t thread_counter(const struct rocks *db, int counter)
     return db->lib.perfcontext_metric(counters.handle, counter);
 }
 
+void rocks_set_counting(const struct rocks *db, bool is_on)
+{
+    db->lib.set_perf_level(is_on ? rocksdb_enable_count : rocksdb_disable);
+}
+
 uint64_t rocks_tombstone_steps(const struct rocks *db)
 {
     return thread_counter(db, rocksdb_internal_delete_skipped_count);

@@ -110,13 +110,9 @@ int rocks_write(struct rocks *db, const struct rocks_batch *batch, struct ms_err
 {
     char *text = NULL;
 
-    /*
-     * Disable RocksDB's performance counters during the write, because they would slow down every
-     * key comparison.
-     */
-    db->lib.set_perf_level(rocksdb_disable);
+    rocks_set_counting(db, false);
     db->lib.write(db->db, db->write, batch->batch, &text);
-    db->lib.set_perf_level(rocksdb_enable_count);
+    rocks_set_counting(db, true);
     return rocks_library_result(db, "write failed", text, err);
 }
 

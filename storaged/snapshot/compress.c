@@ -13,11 +13,23 @@
  */
 #define LEVEL 1
 
+/*
+ * Base64 of compressed or encrypted data has no repetitions, and entropy coding spends most of a
+ * snapshot's time to save a quarter of it. After a chunk has kept more than POOR_PERCENT of its
+ * size, up to FAST_CHUNKS therefore get FAST_LEVEL, which only looks for repetitions. A chunk in
+ * which it finds enough of them to get below FAST_PERCENT is compressed again with LEVEL.
+ */
+#define POOR_PERCENT 70
+#define FAST_PERCENT 90
+#define FAST_CHUNKS  15
+#define FAST_LEVEL   (-1)
+
 static_assert(SNAPSHOT_COMPRESS_BOUND >= ZSTD_COMPRESSBOUND(SNAPSHOT_CHUNK_BYTES),
               "SNAPSHOT_COMPRESS_BOUND must cover zstd's worst case");
 
 struct snapshot_compressor {
     ZSTD_CCtx *context;
+    unsigned fast_chunks; /* The number of chunks that may still get FAST_LEVEL. */
 };
 
 struct snapshot_decompressor {
@@ -55,11 +67,19 @@ void snapshot_compressor_destroy(struct snapshot_compressor *compressor)
 int snapshot_compress(struct snapshot_compressor *compressor, const uint8_t *payload,
                       size_t payload_bytes, uint8_t *dst, size_t *compressed, struct ms_err *err)
 {
-    size_t done;
+    size_t done = 0;
 
     assert(payload_bytes > 0 && payload_bytes <= SNAPSHOT_CHUNK_BYTES);
-    done = ZSTD_compressCCtx(compressor->context, dst, SNAPSHOT_COMPRESS_BOUND, payload,
-                             payload_bytes, LEVEL);
+    if (compressor->fast_chunks > 0) {
+        compressor->fast_chunks--;
+        done = ZSTD_compressCCtx(compressor->context, dst, SNAPSHOT_COMPRESS_BOUND, payload,
+                                 payload_bytes, FAST_LEVEL);
+    }
+    if (done <= payload_bytes * FAST_PERCENT / 100) {
+        done = ZSTD_compressCCtx(compressor->context, dst, SNAPSHOT_COMPRESS_BOUND, payload,
+                                 payload_bytes, LEVEL);
+        compressor->fast_chunks = done > payload_bytes * POOR_PERCENT / 100 ? FAST_CHUNKS : 0;
+    }
     if (ZSTD_isError(done)) {
         /*
          * dst is large enough for any compressed output, so zstd can only have failed to allocate

@@ -399,12 +399,14 @@ int rocks_engine_snapshot_export(struct engine_snapshot *snapshot, const struct 
     MS_TRY_GOTO(out, rocks_engine_walk_records(snapshot->engine, snapshot->view,
                                                &(struct engine_record_range){0}, sink->record,
                                                sink->ctx, err));
+    rocks_set_counting(snapshot->engine->db, false);
     MS_TRY_GOTO(out, export_keys(snapshot, sink, err));
     if (rows.sorter != NULL && !is_sort_ok(sorter_rewind(rows.sorter, &cause), &cause)) {
         drop_rows(&rows);
     }
     rc = export_history(snapshot, sink, err);
 out:
+    rocks_set_counting(snapshot->engine->db, true);
     drop_rows(&rows);
     snapshot->rows = NULL;
     return rc;

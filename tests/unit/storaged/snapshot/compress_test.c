@@ -98,3 +98,21 @@ Test(snapshot_compress, invalid_input_fails_without_setting_the_length)
     cr_assert_eq(snapshot_decompress(decompressor, compressed, length, decompressed, &got), MS_OK,
                  "the decompressor must still work after errors");
 }
+
+Test(snapshot_compress, data_that_shrinks_little_does_not_spoil_the_chunks_after_it)
+{
+    size_t good_bytes;
+    size_t length;
+
+    fill(2);
+    good_bytes = compress_payload(sizeof(payload));
+    fill(64);
+    cr_assert_lt(compress_payload(sizeof(payload)), sizeof(payload) * 8 / 10);
+    length = compress_payload(sizeof(payload));
+    cr_assert_gt(length, sizeof(payload) * 9 / 10, "the chunk gets the fast level");
+    cr_assert_eq(snapshot_decompress(decompressor, compressed, length, decompressed, &length),
+                 MS_OK);
+    cr_assert_arr_eq(decompressed, payload, sizeof(payload));
+    fill(2);
+    cr_assert_eq(compress_payload(sizeof(payload)), good_bytes);
+}
