@@ -27,17 +27,14 @@ static const char policy[] =
     "base-uri 'none'; form-action 'none'; frame-ancestors 'none'; "
     "require-trusted-types-for 'script'; trusted-types 'none'";
 
-static size_t bytes_of(const struct console_file *file)
-{
-    return (size_t)(file->end - file->begin);
-}
-
 void console_init(struct console *console)
 {
     uint64_t hash = 0;
 
     for (size_t i = 0; i < console_file_count; i++) {
-        hash = XXH3_64bits_withSeed(console_files[i].begin, bytes_of(&console_files[i]), hash);
+        const struct ms_bytes content = console_files[i].content;
+
+        hash = XXH3_64bits_withSeed(content.data, content.len_bytes, hash);
     }
     (void)snprintf(console->version, sizeof(console->version), "%0*" PRIx64, CONSOLE_VERSION_DIGITS,
                    hash);
@@ -59,8 +56,8 @@ static struct response response_of(const struct console_file *file)
 {
     return (struct response){.status = 200,
                              .type = file->type,
-                             .body = file->begin,
-                             .body_bytes = bytes_of(file),
+                             .body = file->content.data,
+                             .body_bytes = file->content.len_bytes,
                              .body_is_stable = true,
                              .is_immutable = file != &console_page,
                              .security_policy = policy};

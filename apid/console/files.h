@@ -7,12 +7,12 @@
 #include <stddef.h>
 
 #include "apid/http/response.h"
+#include "common/base/bytes.h"
 
 struct console_file {
     const char *name;
     enum response_type type;
-    const char *begin;
-    const char *end;
+    struct ms_bytes content;
 };
 
 /* console_page is index.html. console_files holds all the files that the page loads. */
