@@ -321,7 +321,7 @@ static void check_connection(struct http2_connection *connection, struct ms_inst
         return;
     }
     connection->checked_at = now;
-    http2_answer_probe(connection);
+    http2_acknowledge_probe(connection);
     if (connection->writing != NULL &&
         ms_clock_elapsed_ms(connection->write_at, now) > connection->base->send_timeout_ms) {
         /*

@@ -16,8 +16,8 @@
 #define WRITE_BYTES_START 2048
 
 /*
- * The payload of a probe, and the data that its answer waits for. That is well below what makes the
- * client enlarge its first window of 64 KiB, so a large response is measured at once.
+ * The payload of a probe, and the data that its acknowledgment waits for. That is well below what
+ * makes the client enlarge its first window of 64 KiB, so a large response is measured at once.
  */
 static const uint8_t probe[] = {2, 4, 16, 16, 9, 14, 7, 7};
 #define PROBED_BYTES_MIN ((size_t)24 << 10)
@@ -86,12 +86,12 @@ static void limit_pings(struct http2_connection *connection)
 static void acknowledge(struct http2_connection *connection, const uint8_t *payload)
 {
     if (nghttp2_submit_ping(connection->session, NGHTTP2_FLAG_ACK, payload) != 0) {
-        http2_charge(connection, HTTP2_CREDIT_MAX + 1); /* Too many answers are unread. */
+        http2_charge(connection, HTTP2_CREDIT_MAX + 1); /* Too many acknowledgments are unread. */
     }
     http2_schedule_flush(connection);
 }
 
-void http2_answer_probe(struct http2_connection *connection)
+void http2_acknowledge_probe(struct http2_connection *connection)
 {
     if (connection->holds_probe) {
         connection->holds_probe = false;
@@ -104,13 +104,13 @@ void http2_count_probed(struct http2_connection *connection, size_t len_bytes)
 {
     connection->unprobed_bytes += len_bytes;
     if (connection->unprobed_bytes >= PROBED_BYTES_MIN) {
-        http2_answer_probe(connection);
+        http2_acknowledge_probe(connection);
     }
 }
 
-void http2_answer_ping(struct http2_connection *connection, const nghttp2_ping *ping)
+void http2_acknowledge_ping(struct http2_connection *connection, const nghttp2_ping *ping)
 {
-    http2_answer_probe(connection); /* The answers keep their order. */
+    http2_acknowledge_probe(connection); /* The acknowledgments keep their order. */
     if (memcmp(ping->opaque_data, probe, sizeof(probe)) == 0) {
         connection->holds_probe = true;
         http2_count_probed(connection, 0);

@@ -72,8 +72,8 @@ struct http2_connection {
     bool is_exempt;      /* The client is neither held nor diverted. */
     int32_t last_run_id; /* The highest ID of a stream whose request may have had an effect. */
     struct keepalive keepalive;
-    bool holds_probe;      /* See http2_answer_ping(). */
-    size_t unprobed_bytes; /* The data that was sent since the last answer to a probe. */
+    bool holds_probe;      /* See http2_acknowledge_ping(). */
+    size_t unprobed_bytes; /* The data that was sent since the last acknowledgment of a probe. */
 
     uint8_t *out; /* Buffer that collects frames for the next write. */
     size_t out_bytes;
@@ -168,16 +168,17 @@ void http2_charge(struct http2_connection *connection, int32_t cost);
  * frame that gRPC clients know as "too_many_pings".
  *
  * gRPC's Go client measures the bandwidth with a probe: a PING that follows any data, unless the
- * last probe is unanswered. That would be one more wakeup for each small response. The answer
- * therefore waits until there is enough data to measure.
+ * last probe is unacknowledged. That would be one more wakeup for each small response. The
+ * acknowledgment therefore waits until there is enough data to measure.
  */
-void http2_answer_ping(struct http2_connection *connection, const nghttp2_ping *ping);
+void http2_acknowledge_ping(struct http2_connection *connection, const nghttp2_ping *ping);
 
-/* Counts sent data, and answers a probe that waits for it. */
+/* Counts sent data, and acknowledges a probe that waits for it. */
 void http2_count_probed(struct http2_connection *connection, size_t len_bytes);
 
-/* Answers a waiting probe, if there is one. Call it periodically, so that none waits for long. */
-void http2_answer_probe(struct http2_connection *connection);
+/* Acknowledges a waiting probe, if there is one. Call it periodically, so that none waits for long.
+ */
+void http2_acknowledge_probe(struct http2_connection *connection);
 
 /* Returns true if the connection is not closing, and the memory limits allow another stream. */
 bool http2_may_open(const struct http2_connection *connection);

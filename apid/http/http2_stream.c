@@ -475,7 +475,7 @@ static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *
             http2_charge(connection, FRAME_COST);
         }
         if (frame->hd.type == NGHTTP2_PING && (frame->hd.flags & NGHTTP2_FLAG_ACK) == 0) {
-            http2_answer_ping(connection, &frame->ping);
+            http2_acknowledge_ping(connection, &frame->ping);
         }
         if (frame->hd.type == NGHTTP2_SETTINGS) {
             connection->has_new_settings = true;

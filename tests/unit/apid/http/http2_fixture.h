@@ -24,7 +24,7 @@ struct http2_client {
     const char *header_value;
     const char *length;       /* Value of Content-Length, or NULL to omit the header. */
     void (*run_server)(void); /* Runs one iteration of the server's event loop. */
-    unsigned ping_answers;
+    unsigned ping_acks;
     unsigned goaway_count;
     uint32_t goaway; /* Error code of the last GOAWAY frame. */
     uint32_t reset;  /* Error code of the last RST_STREAM frame. */
@@ -108,7 +108,7 @@ static inline int http2_on_frame(nghttp2_session *session, const nghttp2_frame *
     if (frame->hd.type == NGHTTP2_HEADERS) {
         http2_log_append(ctx, "]", 1);
     } else if (frame->hd.type == NGHTTP2_PING) {
-        client->ping_answers += (frame->hd.flags & NGHTTP2_FLAG_ACK) != 0;
+        client->ping_acks += (frame->hd.flags & NGHTTP2_FLAG_ACK) != 0;
     } else if (frame->hd.type == NGHTTP2_GOAWAY) {
         client->goaway_count++;
         client->goaway = frame->goaway.error_code;

@@ -1,5 +1,6 @@
 /*
- * Tests when the server answers a PING, and the bandwidth probe of gRPC's Go client in particular.
+ * Tests when the server acknowledges a PING, and the bandwidth probe of gRPC's Go client in
+ * particular.
  */
 #include "tests/unit/apid/http/http2_fixture.h"
 
@@ -41,7 +42,7 @@ static void clean_up(void)
 
 TestSuite(http2_session, .init = set_up, .fini = clean_up);
 
-/* Sends a PING and a request. Returns the number of answers up to the response. */
+/* Sends a PING and a request. Returns the number of acknowledgments up to the response. */
 static unsigned ping_and_get(const uint8_t *payload, const char *path)
 {
     cr_assert_eq(nghttp2_submit_ping(client.session, NGHTTP2_FLAG_NONE, payload), 0);
@@ -50,22 +51,22 @@ static unsigned ping_and_get(const uint8_t *payload, const char *path)
     (void)http2_request(&client, "GET", "/", false);
     client.log_bytes = 0;
     http2_expect(&client, "[:status=200 ]end");
-    return client.ping_answers;
+    return client.ping_acks;
 }
 
-Test(http2_session, other_pings_are_answered_at_once_and_after_a_waiting_probe)
+Test(http2_session, other_pings_are_acknowledged_at_once_and_after_a_waiting_probe)
 {
     cr_assert_eq(ping_and_get(NULL, "/"), 1);
     cr_assert_eq(ping_and_get(probe, "/"), 1);
     cr_assert_eq(ping_and_get(NULL, "/"), 3);
 }
 
-Test(http2_session, a_probe_is_answered_with_enough_data_or_after_a_while)
+Test(http2_session, a_probe_is_acknowledged_with_enough_data_or_after_a_while)
 {
     const struct ms_instant began = ms_clock_now();
 
     cr_assert_eq(ping_and_get(probe, "/"), 0);
-    while (client.ping_answers == 0) {
+    while (client.ping_acks == 0) {
         cr_assert_lt(ms_clock_elapsed_ms(began, ms_clock_now()), FIXTURE_TIMEOUT_MS);
         http2_run_once(&client);
     }

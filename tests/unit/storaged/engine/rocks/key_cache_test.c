@@ -154,13 +154,13 @@ Test(rocks_key_cache, a_separated_value_leaves_a_reference)
 
     MUST(rocks_key_cache_init(&cache, BYTES));
     for (uint32_t i = 0; i < 50; i++) {
-        fixture_key_of(i, &key);
+        fixture_key_of(4 * i, &key);
         change = change_of(&key, value, i == 49 ? sizeof(value) : 2000, 2 + i);
         rocks_key_cache_put(&cache, &change, true);
         cr_assert_leq(cache.map.bytes, BYTES);
     }
     for (uint32_t i = 0; i < 50; i++) {
-        fixture_key_of(i, &key);
+        fixture_key_of(4 * i, &key);
         cr_assert(rocks_key_cache_find(&cache, key.data, key.bytes, &change));
         cr_assert_eq(change.kv.mod_revision, 2 + i);
         cr_assert_geq(change.kv.value_bytes, 2000);
