@@ -464,21 +464,21 @@ $(REFERENCE_DIR):
 	@tests/support/fetch-etcd.sh --unstable $@
 
 # If this program cannot be built, the parts that need it are skipped.
-GO_PARTS := all light plain production storm threads go
+GO_PARTS := all light plain follower production storm threads go
 $(BUILD)/tests/bench/go_load: $(wildcard tests/bench/go_load/*.go)
 	-@tests/bench/go_load/build.sh $@
 
 bench:
 	@deploy/install-deps.sh bench
-	@$(MAKE) --no-print-directory all $(BENCH_BIN) $(if $(ETCD),,$(REFERENCE_DIR)) \
+	@$(MAKE) --no-print-directory tuned $(BENCH_BIN) $(if $(ETCD),,$(REFERENCE_DIR)) \
 	    $(if $(strip $(foreach part,$(GO_PARTS),$(findstring $(part),$(or $(PARTS),go)))),$(BUILD)/tests/bench/go_load)
-	@tests/bench/bench.sh $(BUILD) $(if $(PARTS),--parts $(PARTS)) $(BENCH_FLAGS)
+	@tests/bench/bench.sh $(BUILD) --program $(TUNED) $(if $(PARTS),--parts $(PARTS)) $(BENCH_FLAGS)
 
 .PHONY: bench-scale
 bench-scale:
 	@deploy/install-deps.sh bench
-	@$(MAKE) --no-print-directory all $(BUILD)/tests/bench/scale_client $(REFERENCE_DIR)
-	@python3 -B tests/bench/scale.py --build $(BUILD) $(if $(SIZES),--sizes $(SIZES)) \
+	@$(MAKE) --no-print-directory tuned $(BUILD)/tests/bench/scale_client $(REFERENCE_DIR)
+	@python3 -B tests/bench/scale.py --build $(BUILD) --program $(TUNED) $(if $(SIZES),--sizes $(SIZES)) \
 	    $(if $(PARTS),--parts $(PARTS)) $(SCALE_ARGS)
 
 .PHONY: budget budget-record

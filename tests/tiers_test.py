@@ -78,8 +78,8 @@ class Checks(unittest.TestCase):
     def test_every_suite_is_a_check(self):
         targets = set(re.search(r"^RUNNERS := (.*)", Path("Makefile").read_text(), re.MULTILINE)[1].split())
         covered_by_others = {"faults", "fuzz-run", "test-one", "unit-mutations"}
-        not_tests = {"bench", "bench-scale", "budget-record", "nightly-check", "release-check", "run",
-                     "simulate-coverage"}
+        not_tests = {"bench", "bench-scale", "budget-record", "nightly-check", "profile", "release-check",
+                     "run", "simulate-coverage"}
         checked = self.targets(*self.release.values(), *self.nightly.values())
         self.assertEqual(checked, targets - covered_by_others - not_tests)
         self.assertLessEqual(set(SUITES.values()), checked)

@@ -45,7 +45,7 @@ def run_part(name, results, args):
         if name in OTHER_PARTS:
             OTHER_PARTS[name](results, directory, args)
             return
-        servers = [Metastore(directory, os.path.join(args.build, "metastore")),
+        servers = [Metastore(directory, args.program),
                    Etcd(directory) if ETCD else None,
                    BareH2o(directory, os.path.join(args.build, "tests/bench/bare_h2o"))]
         try:
@@ -55,9 +55,8 @@ def run_part(name, results, args):
                 server.clean()
 
 
-def contenders(build):
+def contenders(binary):
     """Returns the servers of the comparison. See comparison.py for the format."""
-    binary = os.path.join(build, "metastore")
     found = {tables.MEMORY: (binary, [])}
     if os.environ.get("ROCKSDB") != "0":
         found[tables.ROCKSDB] = (binary, ["--storage", "rocksdb"])
@@ -72,7 +71,7 @@ def contenders(build):
 
 def conditions(args):
     """Returns what a reader of the results must know about this run."""
-    version = subprocess.check_output([os.path.join(args.build, "metastore"), "--version"], text=True)
+    version = subprocess.check_output([args.program, "--version"], text=True)
     probe = subprocess.check_output([os.path.join(args.build, "tests/bench/disk_probe"), args.build, "300"])
     return {"machine": machine(), "sync_us": json.loads(probe)["p50_us"], "metastore_version": version.strip(),
             "etcd_version": etcd_version(), "date": datetime.date.today().isoformat(),
@@ -102,6 +101,7 @@ def parse_arguments():
     names = list(OTHER_PARTS) + list(ONE_NODE)
     parser = argparse.ArgumentParser(description=__doc__.split("\n", maxsplit=1)[0])
     parser.add_argument("--build", required=True, type=os.path.abspath)
+    parser.add_argument("--program", type=os.path.abspath, help="the metastore to measure (default: in --build)")
     parser.add_argument("--parts", default=",".join(comparison.PARTS),
                         help="all, or a comma-separated subset of " + ",".join(names))
     parser.add_argument("--rounds", type=int, default=3)
@@ -117,6 +117,7 @@ def parse_arguments():
     parser.add_argument("--rows", default="*", help="comma-separated globs that select rows of the part growth")
     parser.add_argument("--scale", type=float, default=1, help="factor for the sizes of the part growth")
     args = parser.parse_args()
+    args.program = args.program or os.path.join(args.build, "metastore")
     try:
         args.rows = growth.select(args.rows)
     except ValueError as error:
@@ -137,7 +138,7 @@ def parse_arguments():
 
 def main():
     args = parse_arguments()
-    args.contenders = contenders(args.build)
+    args.contenders = contenders(args.program)
     run = conditions(args)
     print(f"{run['metastore_version']}; etcd {run['etcd_version'] or 'absent'}\n"
           f"{run['machine']}; a synced write takes {run['sync_us']} µs\n"

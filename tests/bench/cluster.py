@@ -19,7 +19,7 @@ TIMEOUT_S = 30
 
 
 def clusters(directory, args):
-    binary = os.path.join(args.build, "metastore")
+    binary = args.program
     all_clusters = [Cluster("metastore", lambda i, ports: MetastoreNode(directory, binary, i, ports))]
     if ETCD:
         all_clusters.append(Cluster("etcd", lambda i, ports: EtcdNode(directory, i, ports)))

@@ -14,7 +14,7 @@ import time
 import production
 import threads
 from generators import GO_CLIENT, Run, cpu_ns_when_idle, measure
-from servers import Cluster, Etcd, EtcdNode, Metastore, MetastoreNode, written_bytes_of
+from servers import Cluster, Etcd, EtcdNode, Metastore, MetastoreNode, cpu_ns_of, written_bytes_of
 
 KEYS = 10000
 LEASES = 10000
@@ -24,7 +24,7 @@ SNAPSHOT_ENTRIES = 10000  # The default of metastore, of etcd 3.6 and of kubeadm
 MAINTENANCE_DEADLINE_S = 120
 PRODUCTION_DATA = {"keys": 2000, "value_bytes": 2000}
 PRODUCTION_RATE = 1000
-LIGHT_CPU_GOALS = {100: 2.3, PRODUCTION_RATE: 1.8}  # by requests per second
+LIGHT_RATES = (100, PRODUCTION_RATE)
 STORM_CLIENTS = 5000
 
 
@@ -58,21 +58,42 @@ def paced(title, latency=3):
                             "client_cpu_us": None})
 
 
-def steady(title, sync_ms, cpu=None):
-    return Workload(title, {"server_cpu_us": cpu, **dict.fromkeys(["p50_us", "p99_us", "written_kb", "memory_mb"])},
+def steady(title, sync_ms, **goals):
+    return Workload(title, dict.fromkeys(["server_cpu_us", "p50_us", "p99_us", "written_kb", "memory_mb"]) | goals,
                     sync_ms)
 
 
+def light(title, sync_ms, rate):
+    goals = {"p50_us": 2} if rate == PRODUCTION_RATE else {"memory_mb": 1.5}
+    return steady(f"{title}, {rate:,} requests/s", sync_ms, server_cpu_us=2, **goals)
+
+
 LIGHT_WORKLOADS = {
-    **{f"light-{rate}": steady(f"Production, 2 ms syncs, {rate:,} requests/s", 2, goal)
-       for rate, goal in LIGHT_CPU_GOALS.items()},
-    **{f"plain-{rate}": steady(f"Three nodes, no TLS, fast disk, {rate:,} requests/s", 0, goal)
-       for rate, goal in LIGHT_CPU_GOALS.items()},
+    **{f"light-{rate}": light("Production, 2 ms syncs", 2, rate) for rate in LIGHT_RATES},
+    **{f"plain-{rate}": light("Three nodes, no TLS, fast disk", 0, rate) for rate in LIGHT_RATES},
+    "quiet": Workload("Three idle nodes, each second", {"server_cpu_us": 5}),
     "lone3": alone("Put, one client, three nodes", 1.5, sync_ms=0),
-    "put1": alone("Put, one client", 1.3, sync_ms=0),
+    "put1": alone("Put, one client", 1.5, sync_ms=0),
+    "event": alone("Put, until its event arrives from a follower", 2, sync_ms=0),
+    "progress": alone("Progress request to a follower", 2),
 }
 
 # In a title, {keys} is the value of --keys, and {sampled} is a note about --sample-pages.
+OTHER_WORKLOADS = {
+    "range1": alone("Range of one key, one client"),
+    "serializable1": alone("Serializable Range of one key, one client"),
+    "uncached": busy("Serializable Range of one key in {keys:,}, 64 in flight"),
+    "list-large-pages": listing("List of {keys:,} keys, pages of 10,000"),
+    "fill": busy("Writing {keys:,} keys in transactions", cpu=2),
+    "large-put": busy("Put of 1 MB, 4 in flight", cpu=2),
+    "large-range": busy("Range of 1 MB, 4 in flight", cpu=2),
+    "renew": busy("Lease renewals, 1,024 in flight, three nodes"),
+    "renew1": Workload("Lease renewals, one client, three nodes",
+                       dict.fromkeys(["per_second", "server_cpu_us", "client_cpu_us"])),
+    "empty": Workload("Empty node", dict.fromkeys(["start_ms", "memory_mb"])),
+    "loaded": Workload("Node with {keys:,} keys", dict.fromkeys(["start_ms", "memory_mb", "disk_mb"])),
+}
+
 WORKLOADS = {
     **LIGHT_WORKLOADS,
     "production2": busy("Production, 2 ms syncs, 256 in flight", 5),
@@ -89,23 +110,12 @@ WORKLOADS = {
     "list": listing("List of {keys:,} keys, pages of 500{sampled}", 20),
     "watchers": busy("Events for 1,000 watchers of one key", 5),
     "maintenance": paced("Put during maintenance, half of each server's maximum"),
-    "maintenance-equal": paced("Put during maintenance, the same load for all", (3, 2.5)),
+    "maintenance-equal": paced("Put during maintenance, the same load for all"),
     "go-put": busy("Go client: Put, 64 in flight"),
     "go-kubernetes": busy("Go client: Kubernetes' write, 64 in flight"),
     "go-range": busy("Go client: Range of one key, 64 in flight"),
     "go-put1": alone("Go client: Put, one client"),
-    "range1": alone("Range of one key, one client"),
-    "serializable1": alone("Serializable Range of one key, one client"),
-    "uncached": busy("Serializable Range of one key in {keys:,}, 64 in flight"),
-    "list-large-pages": listing("List of {keys:,} keys, pages of 10,000"),
-    "fill": busy("Writing {keys:,} keys in transactions"),
-    "large-put": busy("Put of 1 MB, 4 in flight"),
-    "large-range": busy("Range of 1 MB, 4 in flight"),
-    "renew": busy("Lease renewals, 1,024 in flight, three nodes"),
-    "renew1": Workload("Lease renewals, one client, three nodes",
-                       dict.fromkeys(["per_second", "server_cpu_us", "client_cpu_us"])),
-    "empty": Workload("Empty node", dict.fromkeys(["start_ms", "memory_mb"])),
-    "loaded": Workload("Node with {keys:,} keys", dict.fromkeys(["start_ms", "memory_mb", "disk_mb"])),
+    **OTHER_WORKLOADS,
 }
 
 
@@ -239,11 +249,36 @@ def light_load(name, sync_ms):
     @needs_go
     def part(results, directory, args):
         with in_production(directory, args, sync_ms) as clusters:
-            for rate in LIGHT_CPU_GOALS:
+            for rate in LIGHT_RATES:
                 for cluster in interleaved(clusters, args.rounds):
                     record(results, f"{name}-{rate}", cluster, steady_mix(cluster, args, rate))
 
     return part
+
+
+@needs_go
+def follower(results, directory, args):
+    """Measures what a consistent read from Kubernetes' watch cache waits for."""
+    with started(directory, args, clustered=True) as clusters:
+        for cluster in clusters:
+            fill(cluster, args, 1, 128)
+        for name in ("event", "progress"):
+            for cluster in interleaved(clusters, args.rounds):
+                leader = cluster.leader()
+                other = next(node for node in cluster.nodes if node is not leader)
+                record(results, name, cluster, measure(cluster, args, name, client=GO_CLIENT, keys=1,
+                                                       port=f"{leader.port},{other.port}",
+                                                       seconds=(args.seconds + 1) // 2))
+
+
+def quiet(results, directory, args):
+    with started(directory, args, clustered=True) as clusters:
+        for cluster in interleaved(clusters, args.rounds):
+            pids = cluster.pids()
+            before_ns, began = cpu_ns_when_idle(pids), time.monotonic()
+            time.sleep(args.seconds)
+            used_us = (sum(map(cpu_ns_of, pids)) - before_ns) / 1000
+            record(results, "quiet", cluster, {"server_cpu_us": used_us / (time.monotonic() - began)})
 
 
 @needs_go
@@ -419,6 +454,8 @@ def maintenance(results, directory, args):
 PARTS = {
     "light": light_load("light", 2),
     "plain": light_load("plain", 0),
+    "quiet": quiet,
+    "follower": follower,
     "lone3": closed_loops({"lone3": load("put")}, clustered=True),
     "put1": closed_loops({"put1": load("put")}),
     "production": production_mix,

@@ -235,6 +235,7 @@ def names_among(choices):
 def parse_arguments():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--build", default="build", help="directory with metastore and tests/bench/scale_client")
+    parser.add_argument("--program", help="the metastore to measure (default: in --build)")
     parser.add_argument("--etcd", default="build/etcd-reference", help="directory with etcd and etcdctl")
     parser.add_argument("--sizes", default=[0.2, 2, 20], type=lambda text: sorted(set(map(float, text.split(",")))),
                         help="GB of objects, and millions of small keys (default 0.2,2,20)")
@@ -255,6 +256,7 @@ def parse_arguments():
     if args.sizes[0] < 0.001:
         parser.error("each size must be at least 0.001")
     args.build, args.etcd = os.path.abspath(args.build), os.path.abspath(args.etcd)
+    args.program = os.path.abspath(args.program or f"{args.build}/metastore")
     args.output = args.output or f"{args.build}/bench-scale"
     return args
 
@@ -265,7 +267,7 @@ def main():
     if "etcd" in args.servers and not os.path.exists(f"{args.etcd}/etcd"):
         print(f"SKIP: etcd is not in {args.etcd}")
         args.servers.remove("etcd")
-    programs = {"metastore": f"{args.build}/metastore", "etcd": f"{args.etcd}/etcd"}
+    programs = {"metastore": args.program, "etcd": f"{args.etcd}/etcd"}
     versions = {name: run([programs[name], "--version"], 30).splitlines()[0] for name in args.servers}
     results = scale_report.Results(args.output, machine(), versions, args.append)
     args.scratch = tempfile.mkdtemp(prefix="scale-", dir=os.path.abspath(args.dir or args.build))

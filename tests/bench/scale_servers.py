@@ -160,7 +160,7 @@ class Metastore(Member):
             self.process.send_signal(signal.SIGHUP)
 
     def command(self):
-        return [f"{self.args.build}/metastore", "--storage", self.args.storage, "--name", self.name,
+        return [self.args.program, "--storage", self.args.storage, "--name", self.name,
                 "--initial-cluster", self.members, "--port", str(self.port), "--data-dir", f"{self.dir}/data",
                 "--memory-dir", self.dir, "--config", f"{self.dir}/metastore.ini",
                 *(["--join"] if self.first else []), *self.args.option]
@@ -170,7 +170,7 @@ class Metastore(Member):
             return float(re.search(rf"^{name} (\S+)$", response.read().decode(), re.M).group(1))
 
     def backup(self, path):
-        run([f"{self.args.build}/metastorectl", "-S", f"{self.dir}/data", "backup", path], self.args.timeout)
+        run([f"{self.args.program}ctl", "-S", f"{self.dir}/data", "backup", path], self.args.timeout)
 
     def check_hash(self, other):
         """Runs one state check, in which both members hash their state at the same log index."""

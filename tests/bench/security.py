@@ -57,7 +57,7 @@ def put_p99_during_logins(server, seconds, token):
 
 
 def auth(results, directory, args):
-    plain, secured = servers = [Metastore(directory, os.path.join(args.build, "metastore")) for _ in range(2)]
+    plain, secured = servers = [Metastore(directory, args.program) for _ in range(2)]
     plain.data, secured.data = "no-auth", "auth"
     try:
         with running(servers):

@@ -355,6 +355,10 @@ class Cluster:
             time.sleep(0.01)
         sys.exit(f"bench: no leader among the nodes of {self.name}")
 
+    def stop(self):
+        for node in self.nodes:
+            node.stop()
+
     def clean(self):
         for node in self.nodes:
             node.clean()

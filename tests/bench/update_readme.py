@@ -17,7 +17,7 @@ sys.dont_write_bytecode = True  # do not write __pycache__ into the source tree
 
 import tables
 import threads
-from comparison import LIGHT_WORKLOADS, PARTS, WORKLOADS
+from comparison import LIGHT_WORKLOADS, OTHER_WORKLOADS, PARTS, WORKLOADS
 from report import Results
 
 PAGES = ("README.md", "deploy/docs/benchmarks.md")
@@ -96,7 +96,7 @@ def sections(parts):
             return "production"
         if workload.title.startswith("Go client"):
             return "go"
-        return "main" if any(workload.figures.values()) else "other"
+        return "other" if row.workload in OTHER_WORKLOADS else "main"
 
     thread_times = Results()
     thread_times.samples = parts["threads"]["samples"]

@@ -1,9 +1,10 @@
 // Command go_load generates load with etcd's own Go client.
 //
-//	go_load fill|put|range|kubernetes|mix|storm NAME=VALUE...
+//	go_load fill|put|range|kubernetes|mix|storm|event|progress NAME=VALUE...
 //
 // The options and the protocol on stdin and stdout are those of ../grpc_load.c, as are the first four
-// workloads. production.go has the others. With a rate, a workload runs until the next line on stdin.
+// workloads. production.go and follower.go have the others.
+// With a rate, a workload runs until the next line on stdin.
 // Any error exits the program with status 1.
 package main
 
@@ -247,6 +248,10 @@ func prepare(ctx context.Context, name string, input *bufio.Reader) func() []tim
 	}
 	if *connections != 1 || *calls < 1 || *calls > *keyCount {
 		log.Fatal("connections must be 1, and calls must be between 1 and the number of keys")
+	}
+	if name == "event" || name == "progress" {
+		do := newFollower(ctx).operation(name)
+		return func() []time.Duration { return run(ctx, do, time.Now().Add(time.Duration(*seconds)*time.Second)) }
 	}
 	w := newWorkload(connect(endpoints...))
 	if name == "fill" {
