@@ -16,6 +16,19 @@ static bool streams_have_space(void *ctx, size_t more_bytes)
     return http_streams_have_space(((const struct apid *)ctx)->http, more_bytes);
 }
 
+static_assert(HTTP_GROUPS_MAX >= MS_TENANT_SLOTS, "each tenant's connections are a group");
+
+static bool tenant_has_share(void *ctx, uint32_t tenant, size_t own_bytes, size_t total_bytes)
+{
+    return http_group_has_space(((const struct apid *)ctx)->http, tenant, own_bytes, total_bytes);
+}
+
+static void on_group_size(void *ctx, uint32_t tenant, size_t connections)
+{
+    ms_status_set(&((struct apid *)ctx)->slow_log.own_status->tenants[tenant].connections,
+                  connections);
+}
+
 static void count_events(void *ctx, const struct watch_stream *stream,
                          const struct watch_message *message)
 {
@@ -144,6 +157,7 @@ int apid_init(struct apid *apid, const struct http_options *http, const struct s
     http_options.requires_credentials = requires_credentials;
     http_options.on_credentials = on_credentials;
     http_options.on_blocked = apid->audit != NULL ? on_blocked : NULL;
+    http_options.on_group_size = on_group_size;
     http_options.ctx = apid;
     MS_TRY(http_create(&http_options, &apid->http, err));
     store_options.value_bytes_max = rest->body_max;
@@ -158,6 +172,7 @@ int apid_init(struct apid *apid, const struct http_options *http, const struct s
                                                 .bytes_max = watches->bytes_max,
                                                 .catch_up_bytes_max = watches->catch_up_bytes_max,
                                                 .has_capacity = streams_have_space,
+                                                .has_share = tenant_has_share,
                                                 .on_sending = count_events,
                                                 .on_replay = count_replay,
                                                 .ctx = apid},

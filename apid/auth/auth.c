@@ -29,9 +29,15 @@ struct auth {
 
 /* ---- admitting without waiting ---- */
 
-/* Trusts the request's connection if `user`, who has been authenticated, has a role. */
-static void trust(const struct ms_auth *state, struct http_exchange *exchange, uint32_t user)
+/* Trusts the request's connection if `user`, who has been authenticated, has a role, and counts it
+ * for the user's tenant. */
+static void trust(struct store *store, struct http_exchange *exchange, uint32_t user)
 {
+    const struct ms_auth *state = store_auth(store);
+
+    if (state->tenants != NULL && user != MS_USER_ANONYMOUS) {
+        http_set_group(exchange, store_tenant_id(store, user));
+    }
     if (user != MS_USER_ANONYMOUS && !http_is_trusted(exchange) &&
         ms_auth_has_any_role(state, user)) {
         http_trust(exchange);
@@ -46,7 +52,7 @@ void auth_trust_early(struct auth *auth, struct http_exchange *exchange)
     credentials_parse(http_credentials(exchange), &credentials);
     if (state != NULL && credentials.kind != CREDENTIALS_PASSWORD) {
         trust(
-            state, exchange,
+            auth->options.store, exchange,
             identifier_identify(&auth->identifier, state, exchange, MS_USER_ANONYMOUS, &credentials)
                 .user);
     }
@@ -68,7 +74,7 @@ bool auth_admit_now(struct auth *auth, struct http_exchange *exchange, uint32_t 
     }
     identity = identifier_identify(&auth->identifier, state, exchange, *user, &credentials);
     *user = identity.user;
-    trust(state, exchange, identity.user);
+    trust(auth->options.store, exchange, identity.user);
     if (!state->is_enabled) {
         return !identity.suggests_newer_state;
     }
@@ -84,7 +90,7 @@ static uint32_t identify_again(void *ctx, struct http_exchange *exchange, uint32
     const struct identity identity =
         identifier_identify(&auth->identifier, state, exchange, user, &credentials);
 
-    trust(state, exchange, identity.user);
+    trust(auth->options.store, exchange, identity.user);
     return identity.code == MS_RESULT_OK ? identity.user : user;
 }
 
@@ -301,7 +307,7 @@ static void admit(struct auth_call *call)
     identity = identifier_identify(&call->auth->identifier, state, call->exchange, call->user,
                                    &call->credentials);
     call->user = identity.user;
-    trust(state, call->exchange, identity.user);
+    trust(call->auth->options.store, call->exchange, identity.user);
     if (identity.code != MS_RESULT_OK && try_password(call, state, admit)) {
         return;
     }
@@ -373,7 +379,7 @@ static void issue_token(struct auth_call *call)
     const uint64_t cluster_id = identifier_cluster_id(&auth->identifier);
     char text[TOKEN_TEXT_BYTES];
 
-    trust(store_auth(auth->options.store), call->exchange, call->user);
+    trust(auth->options.store, call->exchange, call->user);
     if (call->user == MS_USER_ANONYMOUS) {
         reject(call, MS_RESULT_WRONG_PASSWORD);
     } else if (key == NULL) {

@@ -33,6 +33,13 @@ bool http_forbids_grpc(const struct http_exchange *exchange);
  */
 void http_trust(struct http_exchange *exchange);
 
+/*
+ * Puts the request's connection into the group of a tenant, or into none if `group` is 0. A group
+ * takes its turns as one, and cannot use up a limit of the server. A connection for which the group
+ * has no space is closed.
+ */
+void http_set_group(struct http_exchange *exchange, uint32_t group);
+
 /* Returns true if http_trust() has been called for the request's connection. */
 bool http_is_trusted(const struct http_exchange *exchange);
 
@@ -123,6 +130,13 @@ bool http_has_space(struct http_exchange *exchange, size_t body_bytes);
  * streaming output can be postponed and ordinary responses cannot.
  */
 bool http_streams_have_space(struct http_server *server, size_t more_bytes);
+
+/*
+ * Returns true if the streams of a group may produce more output. own_bytes is what the caller has
+ * queued for that group, and total_bytes for all streams.
+ */
+bool http_group_has_space(const struct http_server *server, uint32_t group, size_t own_bytes,
+                          size_t total_bytes);
 
 /* Returns the size of the unsent responses that count toward their memory limit. */
 size_t http_unsent_total(const struct http_server *server);

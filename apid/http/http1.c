@@ -141,8 +141,7 @@ static int on_request(h2o_handler_t *self, h2o_req_t *request)
                  .method = input.method,
                  .authority = authority_of(request),
                  .is_http_1_0 = request->version < 0x101,
-                 .send_queue.total_bytes = &connection->server->response_bytes,
-                 .send_queue.connection_bytes = &connection->response_bytes},
+                 .send_queue.tally = &connection->responses},
         .request = request,
     };
     if (!ms_bytes_starts_with(input.target, "/")) {
@@ -307,8 +306,8 @@ static int evict_request(h2o_req_t *request, void *ctx)
     const struct http_connection *connection = http1_connection_of(request);
     size_t held_bytes = connection->socket->input->size;
 
-    if (held_bytes > usage->share_bytes && phase_of(connection) == HTTP_ARRIVING &&
-        !untrusted_is_limited(connection) &&
+    if (http_usage_is_unfair(usage, connection, held_bytes) &&
+        phase_of(connection) == HTTP_ARRIVING && !untrusted_is_limited(connection) &&
         ms_clock_elapsed_ms(connection->phase_since, usage->at) >= usage->min_age_ms) {
         usage->held_bytes -= held_bytes;
         reject(request, 503);

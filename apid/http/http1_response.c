@@ -29,8 +29,7 @@ static void on_body_gone(void *memory)
 {
     struct kept_body *kept = memory;
 
-    kept->connection->server->response_bytes -= kept->len_bytes;
-    kept->connection->response_bytes -= kept->len_bytes;
+    http_tally_remove(&kept->connection->responses, kept->len_bytes);
 }
 
 /*
@@ -51,8 +50,7 @@ static const void *keep_body(h2o_req_t *request, const struct response *response
 
         kept->connection = connection;
         kept->len_bytes = response->body_bytes;
-        connection->server->response_bytes += kept->len_bytes;
-        connection->response_bytes += kept->len_bytes;
+        http_tally_add(&connection->responses, kept->len_bytes);
         connection->last_sent_at = ms_clock_now();
         buf = kept->bytes;
     }

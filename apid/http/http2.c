@@ -143,7 +143,7 @@ static bool receive(struct http2_connection *connection)
         is_limited || socket->input->size > READ_BYTES ? ms_clock_now() : (struct ms_instant){0};
     size_t slice_bytes = is_limited ? UNTRUSTED_READ_BYTES : READ_BYTES;
     size_t done_bytes = 0;
-    bool has_turn = true;
+    bool has_turn = connection->base->group == NULL || turns_may_begin(connection->base);
 
     while (has_turn && done_bytes < socket->input->size && !is_stalled(connection) &&
            connection->credit >= 0) {
@@ -267,7 +267,7 @@ static size_t held_bytes_of(const struct http_connection *base)
 {
     const struct http2_connection *connection = base->protocol_state;
 
-    return connection->body_bytes + UNTRUSTED_SHARED_WEIGHT * connection->header_bytes +
+    return connection->body_bytes + UNTRUSTED_SHARED_WEIGHT * connection->base->streams.bytes +
            connection->out_capacity_bytes + (connection->writing != NULL ? HTTP2_WRITE_BYTES : 0);
 }
 
@@ -380,7 +380,8 @@ static void evict_streams(struct http2_connection *connection, struct http_usage
     struct ms_queue_node *node = ms_queue_first(&connection->streams);
 
     for (; node != NULL && usage->held_bytes > usage->max_bytes &&
-           connection->body_bytes > usage->share_bytes && !untrusted_is_limited(connection->base);
+           http_usage_is_unfair(usage, connection->base, connection->body_bytes) &&
+           !untrusted_is_limited(connection->base);
          node = ms_queue_next(&connection->streams, node)) {
         struct http2_stream *stream = MS_CONTAINER_OF(node, struct http2_stream, node);
 

@@ -183,7 +183,7 @@ static void start_send_timer(const struct http2_stream *stream)
 {
     struct http_connection *base = stream->connection->base;
 
-    if (base->response_bytes == 0) {
+    if (base->responses.bytes == 0) {
         base->last_sent_at = http_now(stream->connection->server);
     }
 }

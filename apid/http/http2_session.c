@@ -2,6 +2,7 @@
  * Schedules flushes, admits and resets streams, and limits abusive clients on an HTTP/2 connection.
  */
 #include "apid/http/http2_session.h"
+#include "common/base/share.h"
 
 #include <string.h>
 
@@ -133,10 +134,15 @@ static bool has_memory(const struct http2_connection *connection, unsigned eight
     const size_t allowed_bytes = server->options.streams_max * STREAM_ALLOWANCE_BYTES;
     const size_t own_bytes =
         allowed_bytes > CONNECTION_BYTES_MIN ? allowed_bytes : CONNECTION_BYTES_MIN;
+    const struct http_group *group = connection->base->group;
 
-    return connection->header_bytes < own_bytes / 8 * eighths &&
-           (server->header_bytes < server_bytes ||
-            connection->header_bytes <= server_bytes / 4 / server->connection_count);
+    if (group != NULL &&
+        !ms_share_allows(group->streams.bytes, server->streams.bytes, server_bytes)) {
+        return false;
+    }
+    return connection->base->streams.bytes < own_bytes / 8 * eighths &&
+           (server->streams.bytes < server_bytes ||
+            connection->base->streams.bytes <= server_bytes / 4 / server->connection_count);
 }
 
 bool http2_may_open(const struct http2_connection *connection)

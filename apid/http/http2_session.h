@@ -85,7 +85,6 @@ struct http2_connection {
     bool is_paused;
     /* Total buffered body bytes of this connection's requests, complete or not. */
     size_t body_bytes;
-    size_t header_bytes; /* Memory that the streams use for headers and bookkeeping. */
     /*
      * Remaining budget for frames that do no useful work. Each such frame lowers the budget, and
      * the connection is closed if it drops below 0; see http2_charge().
@@ -120,7 +119,7 @@ struct http2_stream {
     struct request_input input;
     struct h2_header_check header_check;
     size_t header_bytes;
-    /* Number of bytes that this stream contributes to the connection's header_bytes total. */
+    /* Number of bytes that this stream contributes to the connection's tally of streams. */
     size_t held_bytes;
     bool has_headers;
 

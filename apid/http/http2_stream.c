@@ -106,16 +106,14 @@ void http2_stream_destroy(struct http2_stream *stream)
     h2o_mem_clear_pool(&stream->pool);
     drop_body(stream);
     stream->connection->body_bytes -= stream->retained_bytes;
-    stream->connection->header_bytes -= stream->held_bytes;
-    stream->connection->server->header_bytes -= stream->held_bytes;
+    http_tally_remove(&stream->connection->base->streams, stream->held_bytes);
     free(stream);
 }
 
 static void account_memory(struct http2_stream *stream, size_t more_bytes)
 {
     stream->held_bytes += more_bytes;
-    stream->connection->header_bytes += more_bytes;
-    stream->connection->server->header_bytes += more_bytes;
+    http_tally_add(&stream->connection->base->streams, more_bytes);
 }
 
 static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame, void *ctx)
@@ -144,8 +142,7 @@ static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame
     stream->connection = connection;
     stream->id = frame->hd.stream_id;
     stream->received_at = http_now(stream->connection->server);
-    stream->base.send_queue.total_bytes = &connection->server->response_bytes;
-    stream->base.send_queue.connection_bytes = &connection->base->response_bytes;
+    stream->base.send_queue.tally = &connection->base->responses;
     h2o_mem_init_pool(&stream->pool);
     account_memory(stream, STREAM_BYTES);
     ms_queue_append(&connection->streams, &stream->node);
@@ -511,7 +508,7 @@ static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *
 static bool is_ordinary(const struct http2_connection *connection)
 {
     return !untrusted_is_limited(connection->base) &&
-           connection->header_bytes <= connection->stream_count * 2 * STREAM_BYTES;
+           connection->base->streams.bytes <= connection->stream_count * 2 * STREAM_BYTES;
 }
 
 static int on_frame_sent(nghttp2_session *session, const nghttp2_frame *frame, void *ctx)

@@ -11,6 +11,9 @@
 #include "apid/http/request.h"
 #include "common/config/config.h"
 
+/* See http_set_group(). */
+#define HTTP_GROUPS_MAX 1024
+
 struct http_exchange;
 
 struct http_options {
@@ -81,6 +84,8 @@ struct http_options {
      * Returns the lowest number of connections that one of them has.
      */
     size_t (*fewest_connections)(void *ctx);
+    /* Optional callback, for each change of the number of connections in a group. */
+    void (*on_group_size)(void *ctx, uint32_t group, size_t connections);
     void *ctx;
 };
 

@@ -43,6 +43,7 @@ struct http_usage {
     struct ms_instant at;
     size_t held_bytes;
     size_t holders; /* Number of connections whose requests use memory. */
+    size_t groups;  /* Number of their groups. */
     /*
      * Limit on the memory that requests use (held_bytes). Above this limit, incomplete requests are
      * rejected to free memory. A request is rejected only if it is at least min_age_ms old and its
@@ -60,9 +61,27 @@ struct http_usage {
 static inline void http_usage_add(struct http_usage *usage, struct http_connection *connection,
                                   size_t held_bytes)
 {
+    struct http_group *group = connection->group;
+
     usage->held_bytes += held_bytes;
     usage->holders += held_bytes > 0;
+    if (group != NULL && held_bytes > 0) {
+        const bool is_first = group->measured_at.ns != usage->at.ns;
+
+        usage->groups += is_first;
+        group->request_bytes = (is_first ? 0 : group->request_bytes) + held_bytes;
+        group->measured_at = usage->at;
+    }
     receive_buffer_adapt(connection, held_bytes, usage->at);
+}
+
+/* Returns true if a connection that holds held_bytes, and its group, both exceed their shares. */
+static inline bool http_usage_is_unfair(const struct http_usage *usage,
+                                        const struct http_connection *connection, size_t held_bytes)
+{
+    return held_bytes > usage->share_bytes &&
+           (connection->group == NULL ||
+            connection->group->request_bytes > usage->max_bytes / (usage->groups + 1));
 }
 
 struct http_protocol {

@@ -96,6 +96,8 @@
     X(LAGS_FULL, 507, "this member is lagging because its disk is full; use another member")  \
     X(MEMORY_FULL, 507, "the memory limit has been reached; the request was not applied")     \
     X(LEASES_FULL, 507, "too many leases; the request was not applied")                       \
+    X(TENANT_FULL, 507, "the tenant's quota is used up; the request was not applied")         \
+    X(TENANT_SUSPENDED, 503, "the tenant is suspended; the request was not applied")          \
     X(ALARM_NO_SPACE, 507,                                                                    \
       "the NOSPACE alarm is active (see metastorectl du); the request was not applied")
 

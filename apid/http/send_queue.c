@@ -31,8 +31,7 @@ void http_send_queue_append(struct http_send_queue *queue, struct http_chunk *ch
     }
     queue->last = chunk;
     queue->len_bytes += len_bytes;
-    *queue->total_bytes += chunk->counted_bytes;
-    *queue->connection_bytes += chunk->counted_bytes;
+    http_tally_add(queue->tally, chunk->counted_bytes);
 }
 
 void http_send_queue_pack(struct http_send_queue *queue, struct http_chunk *chunk, size_t len_bytes)
@@ -82,8 +81,7 @@ void http_send_queue_drop_first(struct http_send_queue *queue)
 
     queue->first = chunk->next;
     queue->len_bytes -= chunk->len_bytes;
-    *queue->total_bytes -= chunk->counted_bytes;
-    *queue->connection_bytes -= chunk->counted_bytes;
+    http_tally_remove(queue->tally, chunk->counted_bytes);
     free(chunk);
 }
 

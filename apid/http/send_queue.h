@@ -9,6 +9,8 @@
 
 #include <stddef.h>
 
+#include "apid/http/tally.h"
+
 struct http_chunk {
     struct http_chunk *next;
     const char *bytes; /* Start of the data that has not been sent yet. */
@@ -18,13 +20,12 @@ struct http_chunk {
     char buf[];
 };
 
-/* To create an empty queue, zero the struct and set total_bytes and connection_bytes. */
+/* To create an empty queue, zero the struct and set `tally`. */
 struct http_send_queue {
     struct http_chunk *first;
     struct http_chunk *last;
     size_t len_bytes;
-    size_t *total_bytes;      /* Points to the server's count of unsent response bytes. */
-    size_t *connection_bytes; /* Points to the connection's part of total_bytes. */
+    struct http_tally *tally; /* Counts the memory of the chunks. */
 };
 
 /* Allocates a chunk. The caller fills its buffer and passes it to http_send_queue_append(). */

@@ -125,7 +125,7 @@ void untrusted_measure(struct http_connection *connection)
         return;
     }
     bytes = connection->socket->input->capacity + connection->decoded_bytes +
-            UNTRUSTED_SHARED_WEIGHT * connection->response_bytes +
+            UNTRUSTED_SHARED_WEIGHT * connection->responses.bytes +
             connection->protocol->held_bytes(connection) +
             (is_within_handshake_message(connection) ? HANDSHAKE_MESSAGE_BYTES : 0);
     connection->server->untrusted.bytes += bytes - connection->charged_bytes;

@@ -447,7 +447,7 @@ static void evict(struct http_server *server, struct http_usage *usage)
         struct websocket *ws = at->protocol_state;
 
         if (at->protocol == &websocket_protocol && usage->held_bytes > usage->max_bytes &&
-            ws->is_receiving && ws->message->size > usage->share_bytes &&
+            ws->is_receiving && http_usage_is_unfair(usage, at, ws->message->size) &&
             !untrusted_is_limited(at) &&
             ms_clock_elapsed_ms(at->phase_since, usage->at) >= usage->min_age_ms) {
             usage->held_bytes -= ws->message->size;

@@ -93,6 +93,7 @@ void call_respond(const struct call *call, const struct response *original)
         report_slow(call, response.status, duration_ns);
     }
     count_activity(call, response.body_bytes);
+    store_count_request(rest->store, call->user, duration_ns);
     http_respond(call->exchange, &response);
 }
 

@@ -32,6 +32,15 @@ static void respond_with_status(const struct call *call)
     call_respond(call, &response);
 }
 
+static void respond_with_metrics(const struct call *call)
+{
+    const struct response response = tenant_metrics_add(
+        call->rest->store, call->exchange, call->user,
+        status_endpoints_response(call->rest, call->exchange, &call->request, call->started));
+
+    call_respond(call, &response);
+}
+
 static const struct route routes[] = {
     [API_GET] = {reads_start, GATE_QUORUM, MS_NEED_ANY_USER, .method = "Range"},
     [API_LIST] = {reads_start, GATE_QUORUM, MS_NEED_ANY_USER, .method = "Range"},
@@ -45,7 +54,7 @@ static const struct route routes[] = {
     [API_HEALTH] = {respond_with_status, GATE_PROBE, .method = NULL},
     [API_LIVEZ] = {respond_with_status, GATE_PROBE, .method = NULL},
     [API_READYZ] = {respond_with_status, GATE_PROBE, .method = NULL},
-    [API_METRICS] = {respond_with_status, GATE_PROBE, .method = NULL},
+    [API_METRICS] = {respond_with_metrics, GATE_PROBE, MS_NEED_ANY_USER, .method = NULL},
     [API_VERSION] = {respond_with_status, GATE_PROBE, .method = NULL},
 };
 static_assert(sizeof(routes) / sizeof(routes[0]) == API_UNKNOWN, "every request needs a route");
@@ -83,7 +92,12 @@ static void on_admitted(void *ctx, const struct store_result *result)
     if (admission->call.origin != NULL) {
         audit_admission(admission, result);
     }
-    if (!call_reject_if_failed(&admission->call, result)) {
+    if (admission->call.request.kind == API_METRICS) {
+        admission->call.user = result->status == STORE_OK && result->code == MS_RESULT_OK
+                                   ? admission->call.user
+                                   : MS_USER_ANONYMOUS;
+        respond_with_metrics(&admission->call);
+    } else if (!call_reject_if_failed(&admission->call, result)) {
         routes[admission->call.request.kind].start(&admission->call);
     }
 }
@@ -93,10 +107,27 @@ static void on_client_gone(void *memory)
     auth_cancel(&((struct admission *)memory)->auth_call);
 }
 
+/*
+ * Anybody may read the metrics, but those of tenants are only for root. Sets call->user if that is
+ * known at once, and returns true if there are credentials that take longer to check.
+ */
+static bool metrics_need_login(struct call *call)
+{
+    static const struct ms_auth_request any_user = {.need = MS_NEED_ANY_USER};
+    const struct ms_auth *auth = store_auth(call->rest->store);
+
+    if (call->request.kind != API_METRICS || auth == NULL || auth->tenant_count == 0 ||
+        auth_admit_now(call->rest->auth, call->exchange, GATE_PROBE, &any_user, &call->user)) {
+        return false;
+    }
+    call->user = MS_USER_ANONYMOUS;
+    return http_credentials(call->exchange).len_bytes > 0;
+}
+
 static void admit(struct call *call)
 {
     const struct route *route = &routes[call->request.kind];
-    const bool is_public = route->gate == GATE_PROBE;
+    const bool is_public = route->gate == GATE_PROBE && !metrics_need_login(call);
     /*
      * Authorize requests that need the root role, such as membership changes, against up-to-date
      * data. A member that is still catching up might not know that authentication is enabled.
@@ -114,7 +145,7 @@ static void admit(struct call *call)
         *op = (struct ms_op){.kind = MS_OP_RANGE, .range = watch_range_of(call)};
         request.op = op;
     }
-    if (call->rest->audit != NULL && !is_public) {
+    if (call->rest->audit != NULL && route->method != NULL) {
         call->origin = auth_create_origin(call->rest->audit, call->exchange, "rest", route->method);
     }
     if (!is_linearizable && auth_admit_now(call->rest->auth, call->exchange, gate,

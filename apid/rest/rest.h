@@ -56,4 +56,10 @@ void rest_on_request(void *ctx, struct http_exchange *exchange, const struct req
 struct response status_endpoints_response(struct rest *rest, struct http_exchange *exchange,
                                           const struct api_request *request, struct ms_instant now);
 
+/* ---- tenant_metrics.c ---- */
+
+/* Returns the response to /metrics with the metrics of the tenants added, if `user` is root. */
+struct response tenant_metrics_add(struct store *store, struct http_exchange *exchange,
+                                   uint32_t user, struct response metrics);
+
 #endif

@@ -68,6 +68,7 @@ bool access_on_state(struct store *store, const uint8_t *data, size_t len_bytes)
         access_out_of_memory();
     }
     store->view.auth_index = store->auth.index;
+    tenants_on_auth(store);
     return rc == MS_OK;
 }
 

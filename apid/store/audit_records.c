@@ -263,8 +263,32 @@ static void describe_auth_change(struct ms_audit_record *record, const struct ms
     case MS_AUTH_ENABLE:
     case MS_AUTH_DISABLE:
     case MS_AUTH_ADD_TOKEN_KEY:
+    case MS_AUTH_SET_TENANT:
+    case MS_AUTH_REMOVE_TENANT:
+    case MS_AUTH_SET_TENANT_DEFAULTS:
+    case MS_AUTH_RESET_TENANT_DEFAULTS:
         break;
     }
+}
+
+static void describe_tenant(struct ms_audit_record *record, const struct ms_command *command)
+{
+    static const char *const operations[] = {[MS_TENANT_ADD] = "TenantAdd",
+                                             [MS_TENANT_SET] = "TenantSet",
+                                             [MS_TENANT_SET_DEFAULTS] = "TenantDefaults"};
+    static const char *const states[] = {[MS_TENANT_ACTIVE] = "active",
+                                         [MS_TENANT_SUSPENDED] = "suspended",
+                                         [MS_TENANT_IMPORTING] = "importing"};
+    struct ms_tenant_request request;
+
+    if (!ms_tenant_request_decode(ms_bytes_of(command->body, command->body_bytes), &request)) {
+        return;
+    }
+    ms_audit_set_text(record, MS_AUDIT_OPERATION, operations[request.action]);
+    ms_audit_set_text(record, MS_AUDIT_DETAIL, states[request.state]);
+    ms_audit_set_bytes(record, MS_AUDIT_ROLE, request.name.data, request.name.len_bytes);
+    ms_audit_set_bytes(record, MS_AUDIT_KEY, request.prefix.data, request.prefix.len_bytes);
+    ms_audit_set_bytes(record, MS_AUDIT_TARGET_USER, request.user.data, request.user.len_bytes);
 }
 
 static void describe_alarm(struct ms_audit_record *record, const struct ms_command *command)

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "apid/store/private.h"
+#include "common/base/share.h"
 
 /* The last 1/RESERVED_SHARE of each limit is for flows with fewer than FEW_CALLS pending calls. */
 #define RESERVED_SHARE 8
@@ -15,12 +16,18 @@
  * The last call may exceed the limit on memory. If it had to fit, small calls would take the memory
  * as it becomes free, and a large one would never be accepted.
  */
-static bool has_space(const struct store *store, uint32_t flow, size_t bytes)
+static bool has_space(const struct store *store, const struct store_call *call, size_t bytes)
 {
     size_t bytes_max = store->options.calls_bytes_max;
     size_t calls_max = STORE_CALLS_MAX;
 
-    if (store->calls_by_flow[flow] >= FEW_CALLS) {
+    if (call->tenant != 0) {
+        return ms_share_allows(store->calls_by_flow[call->flow], store->deadlines.count,
+                               calls_max) &&
+               (bytes == 0 || ms_share_allows(store->tenants[call->tenant].calls_bytes,
+                                              store->calls_bytes, bytes_max));
+    }
+    if (store->calls_by_flow[call->flow] >= FEW_CALLS) {
         bytes_max -= bytes_max / RESERVED_SHARE;
         calls_max -= calls_max / RESERVED_SHARE;
     }
@@ -32,9 +39,10 @@ bool call_begin(struct store *store, struct store_call *call, const struct store
 {
     assert(call->store == NULL);
     call->timer.key = call->deadline.ns;
-    call->flow %= FAIR_QUEUE_FLOWS;
-    if (!has_space(store, call->flow, bytes) ||
-        ms_heap_add(&store->deadlines, &call->timer) != MS_OK) {
+    call->flow = call->tenant != 0 ? CONNECTION_FLOWS + (uint32_t)call->tenant
+                                   : call->flow % CONNECTION_FLOWS;
+    if (!has_space(store, call, bytes) || ms_heap_add(&store->deadlines, &call->timer) != MS_OK) {
+        tenants_count_rejected(store, call);
         call->done(call->ctx, &(struct store_result){.status = STORE_BUSY});
         return false;
     }
@@ -43,6 +51,10 @@ bool call_begin(struct store *store, struct store_call *call, const struct store
     call->bytes = bytes;
     store->calls_bytes += bytes;
     store->calls_by_flow[call->flow]++;
+    if (call->tenant != 0) {
+        store->tenants[call->tenant].calls_bytes += bytes;
+        store->tenants[call->tenant].read_cost += call->read_cost;
+    }
     return true;
 }
 
@@ -63,6 +75,11 @@ void call_unlink(struct store_call *call)
     ms_heap_remove(&store->deadlines, &call->timer);
     store->calls_bytes -= call->bytes;
     store->calls_by_flow[call->flow]--;
+    if (call->tenant != 0) {
+        store->tenants[call->tenant].calls_bytes -= call->bytes;
+        store->tenants[call->tenant].read_cost -= call->read_cost;
+        tenants_end_delay(call);
+    }
     call->store = NULL;
 }
 
@@ -172,7 +189,12 @@ void call_expire_due(struct store *store, struct ms_instant now)
             if (call->trace != NULL) {
                 call->trace->has_timed_out = true;
             }
-            call_fail(call, is_parked ? STORE_NO_LEADER : call->kind->timeout_status);
+            if (is_parked && call->delayed_at.ns != 0) {
+                tenants_count_rejected(store, call);
+                call_fail(call, STORE_BUSY); /* It has never left its tenant's queue. */
+            } else {
+                call_fail(call, is_parked ? STORE_NO_LEADER : call->kind->timeout_status);
+            }
         }
     }
 }

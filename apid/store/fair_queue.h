@@ -1,5 +1,5 @@
 /*
- * Shares the capacity for writes between flows, which are client connections.
+ * Shares the capacity for writes between flows, which are tenants and other client connections.
  *
  * The Raft log is first in, first out, so a write waits for all that were proposed before it. This
  * queue therefore admits only a window of work at a time. The other items wait, and are admitted so
@@ -16,7 +16,7 @@
 #include "common/base/heap.h"
 #include "common/base/queue.h"
 
-#define FAIR_QUEUE_FLOWS 4096
+#define FAIR_QUEUE_FLOWS 5120
 
 /*
  * Items are admitted while those in progress cost less than this. A small write costs 4. The window

@@ -18,6 +18,7 @@
  *   access.c       holds the users and roles, and authorizes reads
  *   worker_link.c  closes a link to raftd or storaged
  *   call.c         admission, deadlines and completion of calls
+ *   tenants.c      the queues and the counters of tenants
  *   audit_records.c  describes the outcomes of calls in the audit log
  *   conditions.c   collects the state of the member for the gate
  *
@@ -69,6 +70,25 @@ struct holds {
     uint64_t reads;
     struct ms_instant refresh_at; /* next time at which the `reads` field is recomputed */
     uint64_t watches;
+};
+
+/* Connections share the first flows of the fair queue, and each tenant has one of the others. */
+#define CONNECTION_FLOWS (FAIR_QUEUE_FLOWS - MS_TENANT_SLOTS)
+
+/*
+ * A tenant's reads wait while those in progress cost this much. A lookup of one key costs 1. The
+ * queues behind the window are first in, first out, so another tenant finds little ahead of it.
+ */
+#define TENANT_READ_WINDOW 256
+#define TENANT_SCAN_COST   32
+
+/* The pending calls of one tenant. Its queues are valid only while `node` is linked. */
+struct store_tenant {
+    size_t calls_bytes;
+    size_t read_cost;
+    struct ms_queue_node node; /* in store.delayed_tenants */
+    struct ms_queue reads;     /* those beyond the window */
+    struct ms_queue puts;      /* those that storaged/space/pacer.h holds back */
 };
 
 struct store {
@@ -145,6 +165,8 @@ struct store {
 
     struct fair_queue shares;
     uint16_t calls_by_flow[FAIR_QUEUE_FLOWS];
+    struct ms_queue delayed_tenants; /* those that may have calls in their queues */
+    struct store_tenant tenants[MS_TENANT_SLOTS];
 };
 
 /* Records a revision that a client is about to see. See store_known_revision(). */
@@ -165,6 +187,46 @@ void audit_records_member_change(const struct store_call *call, const struct sto
 
 /* Records the start of a snapshot download, or its denial. */
 void audit_records_backup(const struct store_call *call, const struct store_result *result);
+
+/* ---- tenants.c ---- */
+
+/* Initializes the queues, and clears the gauges that the previous apid has left. */
+void tenants_init(struct store *store);
+
+/* Starts the counters of new tenants. Call it whenever the auth state has changed. */
+void tenants_on_auth(struct store *store);
+
+/* Returns the ID of a user's tenant, or 0. It costs almost nothing if there are no tenants. */
+static inline uint16_t tenants_id_of(struct store *store, uint32_t user)
+{
+    return store->auth.tenant_count > 0 ? (uint16_t)ms_auth_caller_of(&store->auth, user).tenant
+                                        : 0;
+}
+
+/* Returns true while a tenant's puts must wait, to protect the history. */
+bool tenants_is_paced(const struct store *store, uint32_t id);
+
+/* Returns true if a tenant's read must wait in its queue. */
+bool tenants_delays_reads(const struct store *store, uint32_t id);
+
+/* Notes that a call waits for its turn from now on, unless it already does or has no tenant. */
+void tenants_begin_delay(struct store_call *call);
+
+/* Counts the time since tenants_begin_delay(), if that has been called. */
+void tenants_end_delay(struct store_call *call);
+
+/* Appends a pending call to its tenant's queue of puts, or else of reads. */
+void tenants_hold(struct store_call *call, bool is_put);
+
+/* Takes the calls whose turn has come out of their queues, and passes them to their callback. */
+void tenants_release(struct store *store, void (*on_put)(struct store_call *call),
+                     void (*on_read)(struct store_call *call));
+
+/* Returns the milliseconds until tenants_release() may have work to do, or -1. */
+int tenants_next_due_ms(const struct store *store);
+
+/* Counts a call that a tenant's quota or share has rejected. Does nothing for any other call. */
+void tenants_count_rejected(struct store *store, const struct store_call *call);
 
 /* ---- call.c ---------------------------------------------------------------------------------- */
 
@@ -391,6 +453,9 @@ bool proposals_on_applied(struct store *store, const struct ms_apply_result *res
  */
 void proposals_on_rejected(struct store *store, const struct ms_propose_rejected *rejected);
 
+/* Adds a pending proposal to the fair queue. */
+void proposals_enqueue(struct store_call *call);
+
 /* Resends all pending proposals, because they may have been lost. */
 void proposals_send_again(struct store *store);
 
@@ -418,6 +483,9 @@ bool quota_is_exceeded(struct store *store, const struct store_proposal *proposa
 struct ms_command quota_alarm_command(const struct store *store);
 
 /* ---- reads.c --------------------------------------------------------------------------------- */
+
+/* Starts a read that has waited for its tenant's window. */
+void reads_resume(struct store_call *call);
 
 /* Initializes the read barrier. */
 void reads_init(struct store *store);

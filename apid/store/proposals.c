@@ -82,14 +82,6 @@ static const struct store_call_kind proposals_kind = {.timeout_status = STORE_TI
 
 /* ---- admission ------------------------------------------------------------------------------- */
 
-static bool imports_leases(const struct ms_command *command)
-{
-    struct ms_import import;
-
-    return ms_import_decode(command->body, command->body_bytes, &import) == MS_RESULT_OK &&
-           import.lease_count > 0;
-}
-
 static uint32_t cost_of_range(const struct ms_key_range *range)
 {
     return range->end_bytes > 0 ? RANGE_COST : 1;
@@ -170,7 +162,7 @@ static bool set_admission(const struct store *store, struct store_proposal *prop
 
 /*
  * Three kinds of proposal are urgent, and so never wait: a renewal, whose lease could expire, one
- * that must not fail, and a small one that is its connection's only call.
+ * that must not fail, and a small one that is the only call of its connection or tenant.
  */
 static void set_share(const struct store *store, struct store_proposal *proposal)
 {
@@ -185,11 +177,38 @@ static void set_share(const struct store *store, struct store_proposal *proposal
                      (cost <= SMALL_COST && store->calls_by_flow[proposal->call.flow] == 1)};
 }
 
+static bool is_paced(const struct store *store, const struct store_proposal *proposal)
+{
+    return proposal->admission.quota_bytes >= QUOTA_PUT_BYTES && proposal->on_overdue == NULL &&
+           tenants_is_paced(store, proposal->call.tenant);
+}
+
 static void admit(struct store *store, struct fair_item *share)
 {
+    struct store_proposal *proposal = MS_CONTAINER_OF(share, struct store_proposal, share);
+
+    if (proposal->call.tenant != 0) {
+        if (is_paced(store, proposal)) {
+            fair_queue_remove(&store->shares, share);
+            tenants_hold(&proposal->call, true);
+            return;
+        }
+        tenants_end_delay(&proposal->call);
+    }
     /* This cannot fail, because the table has space for all STORE_CALLS_MAX pending calls. */
-    (void)inflight_add(&store->proposals,
-                       &MS_CONTAINER_OF(share, struct store_proposal, share)->inflight);
+    (void)inflight_add(&store->proposals, &proposal->inflight);
+}
+
+void proposals_enqueue(struct store_call *call)
+{
+    struct store_proposal *proposal = (struct store_proposal *)call;
+
+    set_share(call->store, proposal);
+    if (fair_queue_add(&call->store->shares, &proposal->share)) {
+        admit(call->store, &proposal->share);
+    } else {
+        tenants_begin_delay(call);
+    }
 }
 
 /* Returns true if a write would wait in the log until the operator frees disk space. */
@@ -220,6 +239,7 @@ static void start(struct store *store, struct store_call *call)
         return;
     }
     store_trace_begin_call(call->trace, STORE_STAGE_APID);
+    call->tenant = tenants_id_of(store, command->user);
     if (command->kind == MS_COMMAND_OP) {
         command->body_bytes = ms_op_encoded_bytes(proposal->op);
     }
@@ -229,10 +249,7 @@ static void start(struct store *store, struct store_call *call)
         return;
     }
     store->proposal_count++;
-    set_share(store, proposal);
-    if (fair_queue_add(&store->shares, &proposal->share)) {
-        admit(store, &proposal->share);
-    }
+    proposals_enqueue(call);
     proposals_send(store);
 }
 
@@ -488,6 +505,9 @@ bool proposals_on_applied(struct store *store, const struct ms_apply_result *app
         call_unlink(&proposal->call);
         store_propose(store, proposal);
         return true;
+    }
+    if (applied->code == MS_RESULT_TENANT_FULL) {
+        tenants_count_rejected(store, &proposal->call);
     }
     if (proposal->exceeds_quota) {
         result = (struct store_result){.status = STORE_OK, .code = MS_RESULT_NO_SPACE};

@@ -279,13 +279,12 @@ void store_refresh_revision(struct store *store)
     store_record_revision(store, ms_status_get(&store->options.status_page->storaged.revision));
 }
 
-static void start(struct store *store, struct store_call *call)
+static void run(struct store *store, struct store_call *call)
 {
     struct store_read_request *req = (struct store_read_request *)call;
     enum barrier_wait wait;
     raft_index index = 0;
 
-    store_trace_begin_call(req->call.trace, STORE_STAGE_EXECUTION);
     if (try_read_now(store, req, &wait, &index) || !call_begin(store, &req->call, &reads_kind, 0)) {
         return;
     }
@@ -305,6 +304,42 @@ static void start(struct store *store, struct store_call *call)
         remote_start(store, req);
     } else {
         barrier_add(&store->barrier, &req->gate, wait, index);
+    }
+}
+
+/* Renewals are urgent, and barriers read nothing. */
+static uint8_t cost_of(const struct store_read_request *req)
+{
+    if (read_is_barrier(req) || (req->leases != NULL && req->leases->kind == MS_LEASE_READ_RENEW)) {
+        return 0;
+    }
+    return read_is_single_key(req) ? 1 : TENANT_SCAN_COST;
+}
+
+void reads_resume(struct store_call *call)
+{
+    struct store *store = call->store;
+
+    call_unlink(call);
+    call->read_cost = cost_of((const struct store_read_request *)call);
+    run(store, call);
+}
+
+static void start(struct store *store, struct store_call *call)
+{
+    const struct store_read_request *req = (const struct store_read_request *)call;
+
+    store_trace_begin_call(call->trace, STORE_STAGE_EXECUTION);
+    call->tenant = tenants_id_of(store, req->user);
+    call->read_cost = call->tenant != 0 ? cost_of(req) : 0;
+    if (call->read_cost == 0 || !tenants_delays_reads(store, call->tenant)) {
+        run(store, call);
+        return;
+    }
+    call->read_cost = 0;
+    if (call_begin(store, call, &reads_kind, 0)) {
+        call_extend(call, req->scan_deadline);
+        tenants_hold(call, false);
     }
 }
 

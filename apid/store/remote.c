@@ -93,6 +93,7 @@ static int send_read(struct ms_link *link, const struct store_read_request *req)
     }
     body.kind = MS_STORE_READ_LEASES;
     body.leases = *req->leases;
+    body.leases.user = store_current_user(req->call.store, req->call.client, req->user);
     return ms_link_send(link, MS_IPC_STORE_READ, &body);
 }
 

@@ -20,6 +20,7 @@ void store_pump(struct store *store, struct ms_instant now)
     renewals_pump(store, now);
     proposals_repeat(store, now);
     proposals_fetch_postponed(store);
+    tenants_release(store, proposals_enqueue, reads_resume);
     proposals_send(store);
     members_send(store);
     remote_send(store);
@@ -64,7 +65,8 @@ int store_next_due_ms(const struct store *store, struct ms_instant now)
     /* Round up, because waking early would waste an event loop iteration. */
     left_ns = ms_clock_elapsed_ns(now, due);
     left_ms = left_ns / MS_CLOCK_NS_PER_MS + (left_ns % MS_CLOCK_NS_PER_MS != 0);
-    return left_ms < INT_MAX ? (int)left_ms : INT_MAX;
+    return ms_clock_min_wait_ms(left_ms < INT_MAX ? (int)left_ms : INT_MAX,
+                                tenants_next_due_ms(store));
 }
 
 /* ---- lifecycle ------------------------------------------------------------------------------- */
@@ -110,6 +112,7 @@ int store_create(const struct store_options *options, struct store **out, struct
     ms_auth_init(&store->auth);
     reads_init(store);
     holds_init(store);
+    tenants_init(store);
     if (ms_heap_reserve(&store->deadlines, STORE_CALLS_MAX) != MS_OK ||
         fair_queue_init(&store->shares) != MS_OK ||
         inflight_init(&store->proposals, STORE_CALLS_MAX) != MS_OK ||

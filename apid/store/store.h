@@ -29,6 +29,7 @@
 #include "apid/store/inflight.h"
 #include "apid/store/trace.h"
 #include "common/auth/decide.h"
+#include "common/auth/tenants.h"
 #include "common/base/clock.h"
 #include "common/base/heap.h"
 #include "common/base/queue.h"
@@ -136,7 +137,11 @@ struct store_call {
      */
     bool waits_for_leader;
     /* The remaining fields are private to the store. */
-    struct ms_queue_node parked; /* linked while the call waits for a leader */
+    uint16_t tenant;   /* the ID of the user's tenant, or 0 */
+    uint8_t read_cost; /* what the call takes of its tenant's window for reads */
+    /* linked while the call waits for a leader, or in a queue of its tenant */
+    struct ms_queue_node parked;
+    struct ms_instant delayed_at; /* since when a tenant's call waits for its turn, or 0 */
     /* the store that is executing this call; NULL unless the call is pending */
     struct store *store;
     const struct store_call_kind *kind;
@@ -383,6 +388,33 @@ bool store_authorize(struct store *store, uint32_t user, const struct ms_auth_re
 /* Like store_authorize(), for reading all keys in a range. */
 bool store_authorize_range(struct store *store, uint32_t user, const struct ms_key_range *range,
                            struct store_result *denial);
+
+/* ---- tenants ---- */
+
+/* Returns a user's tenant, which is valid as the rows of store_auth() are. Root has none. */
+const struct ms_tenant *store_tenant(struct store *store, uint32_t user);
+
+/* Returns the ID of store_tenant(), or 0. */
+uint32_t store_tenant_id(struct store *store, uint32_t user);
+
+/* Counts a finished request for the user's tenant, if there is one. */
+void store_count_request(struct store *store, uint32_t user, uint64_t duration_ns);
+
+/* What a tenant uses in the cluster, and what it has caused on this node since that started. */
+struct store_tenant_report {
+    struct ms_tenant_amounts used;
+    uint64_t history_bytes;
+    uint64_t watches;
+    uint64_t connections;
+    uint64_t requests;
+    uint64_t request_ns;
+    uint64_t delayed_ns;
+    uint64_t rejected;
+};
+
+/* Returns the report on a tenant. Does not block. */
+struct store_tenant_report store_report_tenant(const struct store *store,
+                                               const struct ms_tenant *tenant);
 
 /* ---- the audit log, for requests that end without a store call ---- */
 

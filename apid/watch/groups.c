@@ -30,6 +30,7 @@ void unsynced_init(struct watch_hub *hub)
 {
     ms_queue_init(&hub->unsynced_near);
     ms_queue_init(&hub->unsynced_far);
+    ms_queue_init(&hub->heavy_tenants);
     for (int i = 0; i < READERS; i++) {
         hub->readers[i].hub = hub;
         ms_queue_init(&hub->readers[i].watches);
@@ -58,7 +59,16 @@ static bool are_similar(uint64_t lag, uint64_t other)
 static void wait_for_reader(struct unsynced *unsynced)
 {
     struct watch_hub *hub = unsynced->watch->stream->hub;
+    struct watch_tenant *tenant = unsynced->watch->stream->tenant;
 
+    if (stream_is_heavy(unsynced->watch->stream)) {
+        if (!ms_queue_is_linked(&tenant->node)) {
+            ms_queue_init(&tenant->waiting);
+            ms_queue_append(&hub->heavy_tenants, &tenant->node);
+        }
+        ms_queue_append(&tenant->waiting, &unsynced->node);
+        return;
+    }
     ms_queue_append(lag_of(unsynced->watch) <= NEAR_REVISIONS ? &hub->unsynced_near
                                                               : &hub->unsynced_far,
                     &unsynced->node);
@@ -91,6 +101,9 @@ void unsynced_add(struct watch *watch, uint64_t from)
     watch->is_unsynced = true;
     watch->stream->unsynced_count++;
     watch->stream->hub->unsynced_count++;
+    if (watch->stream->tenant != NULL) {
+        watch->stream->tenant->unsynced_count++;
+    }
     hold_on_unsynced(watch);
     enqueue(unsynced);
 }
@@ -119,26 +132,58 @@ static void join(struct reader *reader, struct unsynced *unsynced)
     unsynced->reader = reader;
     unsynced->must_be_alone = false;
     ms_queue_append(&reader->watches, &unsynced->reader_node);
-    reader->watch_count++;
+    if (reader->watch_count++ == 0 && reader->tenant != NULL) {
+        reader->tenant->reader_count++;
+    }
+}
+
+/* Returns the heavy tenant whose watches the reader may take next, or NULL. */
+static struct watch_tenant *next_heavy(const struct reader *reader)
+{
+    const struct watch_hub *hub = reader->hub;
+
+    if (reader < hub->readers + READERS - HEAVY_READERS) {
+        return NULL;
+    }
+    MS_QUEUE_FOR_EACH(tenant, &hub->heavy_tenants, struct watch_tenant, node) {
+        if (!ms_queue_is_empty(&tenant->waiting) && tenant->reader_count < HEAVY_READERS / 2 &&
+            hub_has_share(hub, tenant)) {
+            return tenant;
+        }
+    }
+    return NULL;
+}
+
+/* Returns the queue that a reader takes watches from, and sets reader->tenant. */
+static struct ms_queue *choose_queue(struct reader *reader)
+{
+    struct watch_hub *hub = reader->hub;
+
+    reader->tenant = next_heavy(reader);
+    if (reader->tenant != NULL) {
+        ms_queue_remove(&reader->tenant->node);
+        ms_queue_append(&hub->heavy_tenants, &reader->tenant->node);
+        return &reader->tenant->waiting;
+    }
+    return ms_queue_is_empty(&hub->unsynced_near) ? &hub->unsynced_far : &hub->unsynced_near;
 }
 
 struct ms_instant groups_form_at(const struct reader *reader)
 {
     const struct watch_hub *hub = reader->hub;
-    const bool has_near = !ms_queue_is_empty(&hub->unsynced_near);
+    const bool is_urgent = !ms_queue_is_empty(&hub->unsynced_near) || next_heavy(reader) != NULL;
     const bool has_far = reader != hub->readers && !ms_queue_is_empty(&hub->unsynced_far);
 
-    if (reader->watch_count > 0 || !(has_near || has_far) || !hub_has_capacity(hub)) {
+    if (reader->watch_count > 0 || !(is_urgent || has_far) || !hub_has_capacity(hub)) {
         return (struct ms_instant){.ns = UINT64_MAX};
     }
-    return (struct ms_instant){.ns = has_near ? 0 : hub->gather_until.ns};
+    return (struct ms_instant){.ns = is_urgent ? 0 : hub->gather_until.ns};
 }
 
 void groups_form(struct reader *reader, struct ms_instant now)
 {
     struct watch_hub *hub = reader->hub;
-    struct ms_queue *waiting =
-        ms_queue_is_empty(&hub->unsynced_near) ? &hub->unsynced_far : &hub->unsynced_near;
+    struct ms_queue *waiting = choose_queue(reader);
     struct ms_queue_node *node = ms_queue_first(waiting);
     const struct unsynced *first = MS_CONTAINER_OF(node, struct unsynced, node);
     const bool is_alone = first->must_be_alone;
@@ -156,7 +201,9 @@ void groups_form(struct reader *reader, struct ms_instant now)
             continue;
         }
         ms_queue_remove(&unsynced->node);
-        if (stream_has_capacity(watch->stream)) {
+        if (reader->tenant == NULL && stream_is_heavy(watch->stream)) {
+            wait_for_reader(unsynced);
+        } else if (stream_has_capacity(watch->stream)) {
             watch->stream->has_replay_turn = true;
             join(reader, unsynced);
         } else {
@@ -207,6 +254,9 @@ void groups_detach(struct unsynced *unsynced)
     ms_queue_remove(&unsynced->reader_node);
     reader->has_filter = false;
     if (--reader->watch_count == 0) {
+        if (reader->tenant != NULL) {
+            reader->tenant->reader_count--;
+        }
         clear_reader(reader);
     }
 }
@@ -223,7 +273,7 @@ void groups_merge(struct reader *reader, struct ms_instant now)
 
     for (struct reader *other = hub->readers; other < hub->readers + READERS; other++) {
         if (other == reader || !may_merge(reader, now) || !may_merge(other, now) ||
-            other->is_batch != reader->is_batch ||
+            other->is_batch != reader->is_batch || other->tenant != reader->tenant ||
             other->watch_count + reader->watch_count > GROUP_MAX ||
             !are_similar(lag_at(hub, other->page.next.revision),
                          lag_at(hub, reader->page.next.revision))) {
@@ -252,7 +302,15 @@ void groups_requeue(struct unsynced *unsynced)
 
 void unsynced_remove(struct watch *watch)
 {
+    struct watch_tenant *tenant = watch->stream->tenant;
+
     groups_detach(watch->unsynced);
+    if (tenant != NULL && --tenant->unsynced_count == 0) {
+        tenant->replayed_bytes = 0;
+        if (ms_queue_is_linked(&tenant->node)) {
+            ms_queue_remove(&tenant->node);
+        }
+    }
     free(watch->unsynced);
     watch->stream->unsynced_count--;
     watch->stream->hub->unsynced_count--;

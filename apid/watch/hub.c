@@ -131,8 +131,9 @@ static bool can_queue_event(const struct watch *watch, const struct ms_event *ev
                             : watch->open->bytes > MESSAGE_BYTES_MAX) {
         return false;
     }
-    return held_bytes + event_bytes(event) <= STREAM_BYTES_GUARANTEED ||
-           hub_has_capacity(watch->stream->hub);
+    return hub_has_share(watch->stream->hub, watch->stream->tenant) &&
+           (held_bytes + event_bytes(event) <= STREAM_BYTES_GUARANTEED ||
+            hub_has_capacity(watch->stream->hub));
 }
 
 static void dispatch_to_watch(struct dispatch *dispatch, struct watch *watch)
@@ -347,10 +348,33 @@ void watch_wait(struct watch_stream *stream)
     }
 }
 
+/* A stream changes its tenant only while it has nothing that counts for one. */
+static void set_tenant(struct watch_stream *stream, const struct ms_tenant *tenant)
+{
+    if (tenant != NULL && ms_queue_is_empty(&stream->watches) && stream->queued_bytes == 0) {
+        stream->tenant = &stream->hub->tenants[tenant->settings.id];
+        stream->tenant->id = tenant->settings.id;
+    }
+}
+
+/* Ends a new watch as compacted. This cluster lacks the changes from before its tenant moved. */
+static int cancel_moved(struct watch *watch, uint64_t first_revision)
+{
+    struct message *message = message_create(watch, MESSAGE_COMPACTED, first_revision);
+
+    watches_destroy(watch);
+    if (message == NULL) {
+        return MS_EFULL;
+    }
+    message_ready(message);
+    return MS_OK;
+}
+
 int watch_add(struct watch_stream *stream, const struct watch_request *request, int64_t *id)
 {
     const struct ms_key_range *range = &request->range;
     struct watch_hub *hub = stream->hub;
+    const struct ms_tenant *tenant = store_tenant(hub->options.store, stream->user);
     struct store_result denial;
     struct watch *watch;
 
@@ -364,9 +388,14 @@ int watch_add(struct watch_stream *stream, const struct watch_request *request, 
         (request->id != 0 && watches_find(stream, request->id) != NULL)) {
         return MS_EEXIST;
     }
+    set_tenant(stream, tenant);
     watch = watches_create(stream, request);
     if (watch == NULL) {
         return MS_EFULL;
+    }
+    *id = watch->id;
+    if (tenant != NULL && request->from < tenant->settings.first_revision) {
+        return cancel_moved(watch, tenant->settings.first_revision);
     }
     if ((watch->flags & WATCH_PREV_KV) != 0 && hub->is_reading && !hub->history.request.prev_kv) {
         hub_cancel_read(hub);
@@ -383,7 +412,6 @@ int watch_add(struct watch_stream *stream, const struct watch_request *request, 
         hub->must_authorize = true;
     }
     watch->from = request->from;
-    *id = watch->id;
     return MS_OK;
 }
 

@@ -85,6 +85,9 @@ static void count_queued(struct watch_stream *stream, size_t bytes)
 {
     stream->queued_bytes += bytes;
     stream->hub->queued_bytes += bytes;
+    if (stream->tenant != NULL) {
+        stream->tenant->queued_bytes += bytes;
+    }
 }
 
 static void unqueue(struct message *message)
@@ -93,6 +96,9 @@ static void unqueue(struct message *message)
     ms_queue_remove(&message->stream_node);
     message->stream->queued_bytes -= message->bytes;
     message->stream->hub->queued_bytes -= message->bytes;
+    if (message->stream->tenant != NULL) {
+        message->stream->tenant->queued_bytes -= message->bytes;
+    }
 }
 
 /* Like message_destroy(), but does not free the struct itself. */

@@ -50,6 +50,17 @@
 /* Number of groups of unsynced watches that can read history concurrently. */
 #define READERS 8
 
+/*
+ * A tenant is *heavy* if it has had this much replayed since its watches were last all synced, or
+ * if it has no capacity for more output. Its watches then share no reader with those of others, and
+ * use only the last HEAVY_READERS readers, of which it may have half.
+ */
+#define TENANT_REPLAY_BYTES ((size_t)16 << 20)
+#define HEAVY_READERS       4
+
+/* Limit on a tenant's messages in hub->ready, behind which those of the others wait. */
+#define TENANT_QUEUED_BYTES ((size_t)4 << 20)
+
 /* A reader that is waiting for clients drops their watches once in this time. */
 #define READER_WAIT_MS 250
 
@@ -166,9 +177,23 @@ struct replayed_slice {
     size_t end;
 };
 
+/* The watches of one tenant. */
+struct watch_tenant {
+    uint32_t id;
+    size_t watch_count;
+    size_t bytes;
+    size_t queued_bytes;
+    size_t unsynced_count;
+    size_t replayed_bytes;
+    size_t reader_count;       /* Of the readers that serve only this tenant. */
+    struct ms_queue waiting;   /* The watches that wait for such a reader. */
+    struct ms_queue_node node; /* In hub->heavy_tenants, while `waiting` may have watches. */
+};
+
 /* Reads history for a group of unsynced watches. It is idle if it has none. */
 struct reader {
     struct watch_hub *hub;
+    struct watch_tenant *tenant; /* The heavy tenant whose watches it serves, or NULL. */
     struct ms_queue watches;
     size_t watch_count;
     /* The watches that have not had the current page are in to_serve, or parked. */
@@ -243,6 +268,7 @@ struct watch_hub {
     /* The watches that are waiting for a history reader: nearly current ones, and the others. */
     struct ms_queue unsynced_near;
     struct ms_queue unsynced_far;
+    struct ms_queue heavy_tenants;
     struct ms_instant gather_until; /* No reader takes from unsynced_far before this time. */
     uint64_t replayed_bytes;
     struct ms_instant retry_at; /* Earliest time to read again after a failed read. */
@@ -285,6 +311,7 @@ struct watch_hub {
     size_t queued_bytes; /* Bytes queued for all streams. */
     /* Number of streams that have been marked as failed (has_failed is true). */
     size_t failed_count;
+    struct watch_tenant tenants[MS_TENANT_SLOTS];
 };
 
 /* Returns the key range of a watch. The result points into the watch. */
@@ -322,6 +349,21 @@ static inline bool hub_has_passed(const struct watch_hub *hub, uint64_t from)
 static inline bool hub_has_capacity(const struct watch_hub *hub)
 {
     return hub->options.has_capacity(hub->options.ctx, hub->queued_bytes);
+}
+
+/* Returns true if a tenant, which may be NULL, may have more messages queued. */
+static inline bool hub_has_share(const struct watch_hub *hub, const struct watch_tenant *tenant)
+{
+    return tenant == NULL || (tenant->queued_bytes < TENANT_QUEUED_BYTES &&
+                              hub->options.has_share(hub->options.ctx, tenant->id,
+                                                     tenant->queued_bytes, hub->queued_bytes));
+}
+
+/* Returns true if the stream belongs to a heavy tenant; see TENANT_REPLAY_BYTES. */
+static inline bool stream_is_heavy(const struct watch_stream *stream)
+{
+    return stream->tenant != NULL && (stream->tenant->replayed_bytes > TENANT_REPLAY_BYTES ||
+                                      !hub_has_share(stream->hub, stream->tenant));
 }
 
 /* Cancels the pending read of new events. The next event loop iteration starts a new one. */

@@ -108,9 +108,19 @@ static void queue_events(struct watch *watch, struct message *message)
         return;
     }
     count_replayed(watch, message->bytes);
+    if (watch->stream->tenant != NULL) {
+        watch->stream->tenant->replayed_bytes += message->bytes;
+    }
     message_ready(message);
     watch->had_events = true;
     watch->stream->has_replay_turn = false;
+}
+
+/* Returns true if the watch's tenant must not keep this reader, or not share it with others. */
+static bool must_leave(const struct reader *reader, const struct watch_stream *stream)
+{
+    return reader->tenant != NULL ? !hub_has_share(reader->hub, reader->tenant)
+                                  : stream_is_heavy(stream);
 }
 
 /* Gives a watch its events of the complete revisions, unless it has to wait for its client. */
@@ -128,6 +138,10 @@ static void serve(struct unsynced *unsynced)
     if (slice.begin < slice.end) {
         struct message *message;
 
+        if (!reader->sent_fragment && must_leave(reader, stream)) {
+            groups_requeue(unsynced);
+            return;
+        }
         if (!reader->sent_fragment && !stream->has_replay_turn && !stream_has_capacity(stream)) {
             ms_queue_append(&stream->parked, &unsynced->node);
             reader->unserved_count++;

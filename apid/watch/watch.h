@@ -27,6 +27,7 @@
 #define WATCH_GATE (GATE_STREAM | GATE_NEEDS_LEADER)
 
 struct watch_hub;
+struct watch_tenant;
 
 /* ---- callbacks to the API front end ---- */
 
@@ -135,7 +136,8 @@ struct watch_stream {
     const struct audit_origin *origin; /* If not NULL, denials are recorded in the audit log. */
     /* ---- private to the hub ---- */
     struct watch_hub *hub;
-    struct ms_queue_node node; /* Links the stream into hub->streams. */
+    struct watch_tenant *tenant; /* That of the user who added the first watch, or NULL. */
+    struct ms_queue_node node;   /* Links the stream into hub->streams. */
     /* Next time at which the stream's watches may need a progress notification. */
     struct ms_instant progress_due;
     struct ms_queue watches; /* All watches of the stream. */
@@ -225,7 +227,7 @@ void watch_wait(struct watch_stream *stream);
 /*
  * Adds a watch to the stream and stores its id in *id. watch_is_ready() must be true. If the
  * stream's user may not read the keys, the watch receives no events, and the next watch_send()
- * calls on_denied.
+ * calls on_denied. It calls on_compacted if the watch starts before the user's tenant moved here.
  *
  *   MS_EEXIST   The stream already has a watch with the requested id.
  *   MS_EINVAL   The key range is empty, or a key is too long.
@@ -270,6 +272,11 @@ struct watch_options {
      * later catch up from history.
      */
     bool (*has_capacity)(void *ctx, size_t more_bytes);
+    /*
+     * Required if there are tenants. Returns true if a tenant's share of that limit allows more.
+     * own_bytes of its output are queued, and total_bytes of all.
+     */
+    bool (*has_share)(void *ctx, uint32_t tenant, size_t own_bytes, size_t total_bytes);
     /* Optional. Sees each batch of events before its stream does. */
     void (*on_sending)(void *ctx, const struct watch_stream *stream,
                        const struct watch_message *message);

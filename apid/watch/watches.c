@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "apid/watch/private.h"
+#include "common/base/share.h"
 
 static uint64_t hash_id(const struct watch_stream *stream, int64_t id)
 {
@@ -94,6 +95,19 @@ static int64_t next_unused_id(struct watch_stream *stream)
     return stream->next_id++;
 }
 
+/* `count` is 1 for a new watch, and -1 for one that ends. */
+static void count_for_tenant(const struct watch *watch, int count)
+{
+    struct watch_tenant *tenant = watch->stream->tenant;
+
+    if (tenant != NULL) {
+        tenant->watch_count += (size_t)count;
+        tenant->bytes += (size_t)count * bytes_of(watch);
+        ms_status_set(&watch->stream->hub->options.own_status->tenants[tenant->id].watches,
+                      tenant->watch_count);
+    }
+}
+
 struct watch *watches_create(struct watch_stream *stream, const struct watch_request *request)
 {
     const int64_t id = request->id != 0 ? request->id : next_unused_id(stream);
@@ -103,6 +117,8 @@ struct watch *watches_create(struct watch_stream *stream, const struct watch_req
     struct watch *watch;
 
     if (bytes > hub->options.bytes_max - hub->bytes ||
+        (stream->tenant != NULL &&
+         !ms_share_allows(stream->tenant->bytes, hub->bytes, hub->options.bytes_max)) ||
         (watch = slab_alloc(&hub->slab, bytes)) == NULL) {
         return NULL;
     }
@@ -130,6 +146,7 @@ struct watch *watches_create(struct watch_stream *stream, const struct watch_req
     hub->watch_count++;
     hub->prev_count += (watch->flags & WATCH_PREV_KV) != 0;
     hub->bytes += bytes;
+    count_for_tenant(watch, 1);
     return watch;
 }
 
@@ -143,6 +160,7 @@ void watches_destroy(struct watch *watch)
     hub->watch_count--;
     hub->prev_count -= (watch->flags & WATCH_PREV_KV) != 0;
     hub->bytes -= bytes_of(watch);
+    count_for_tenant(watch, -1);
     slab_free(&hub->slab, watch, bytes_of(watch));
 }
 

@@ -27,7 +27,7 @@ struct intervals {
 };
 
 struct ms_auth_grants {
-    bool is_root;
+    struct ms_auth_caller caller;
     struct intervals readable;
     struct intervals writable;
     struct ms_auth_row **large_roles; /* in the same allocation */
@@ -133,6 +133,17 @@ static struct ms_auth_row *large_role(const struct ms_auth *auth,
                : NULL;
 }
 
+static void join_tenant(struct ms_auth_grants *grants, const struct ms_tenant *tenant)
+{
+    static const struct ms_auth_change compactions = {
+        .argument = {(const uint8_t *)MS_TENANT_COMPACT_KEY, sizeof(MS_TENANT_COMPACT_KEY) - 1}};
+
+    if (tenant != NULL) {
+        grants->caller.tenant = tenant->settings.id;
+        grants->readable.items[grants->readable.count++] = interval_of(&compactions);
+    }
+}
+
 static int cache_user(const struct ms_auth *auth, struct ms_auth_row *user)
 {
     const struct ms_auth_rows roles = ms_auth_named(auth, MS_AUTH_GRANT_ROLE, user->value.name);
@@ -144,11 +155,14 @@ static int cache_user(const struct ms_auth *auth, struct ms_auth_row *user)
             count += permissions_of(auth, roles.items[i]).count;
         }
     }
-    grants = create_grants(count, roles.count);
+    grants = create_grants(count + 1, roles.count);
     if (grants == NULL) {
         return MS_ENOMEM;
     }
-    grants->is_root = ms_auth_has_role(auth, user->value.name, MS_AUTH_ROOT);
+    grants->caller.is_root = ms_auth_has_role(auth, user->value.name, MS_AUTH_ROOT);
+    if (roles.count == 1) {
+        join_tenant(grants, ms_tenants_by_name(auth, roles.items[0]->value.argument));
+    }
     for (size_t i = 0; i < roles.count; i++) {
         struct ms_auth_row *role = large_role(auth, roles.items[i]);
 
@@ -213,7 +227,7 @@ void ms_auth_forget_grants(struct ms_auth *auth, const struct ms_auth_change *ro
     if (row->action == MS_AUTH_GRANT_PERMISSION) {
         forget(auth, MS_AUTH_ADD_ROLE, row->name);
     }
-    if (row->action == MS_AUTH_ADD_ROLE ||
+    if (row->action == MS_AUTH_ADD_ROLE || row->action == MS_AUTH_SET_TENANT ||
         (row->action == MS_AUTH_GRANT_PERMISSION &&
          ms_auth_named(auth, MS_AUTH_GRANT_PERMISSION, row->name).count <= SMALL_ROLE_MAX)) {
         while ((holder = ms_auth_next_holder(auth, row->name, holder)) != NULL) {
@@ -281,11 +295,13 @@ static bool covers(const struct ms_auth_grants *user, unsigned access,
     return false;
 }
 
-/* ---- requests; each check returns MS_OK, MS_EPERM or an error of check_lease ---- */
+/* ---- requests; each check returns MS_OK, MS_EPERM, MS_ECOMPACTED or an error of check_lease ----
+ */
 
 struct check {
     const struct ms_auth_grants *grants;
     const struct ms_auth_request *request;
+    uint64_t first_revision; /* of the user's tenant */
     struct ms_bytes denied_key;
 };
 
@@ -328,7 +344,9 @@ static int check_op(struct check *check, const struct ms_op *op)
 
     switch (op->kind) {
     case MS_OP_RANGE:
-        return check_range(check, &op->range, MS_AUTH_READ);
+        MS_TRY(check_range(check, &op->range, MS_AUTH_READ));
+        return op->get.revision != 0 && op->get.revision < check->first_revision ? MS_ECOMPACTED
+                                                                                 : MS_OK;
     case MS_OP_DELETE_RANGE:
         return check_range(check, &op->range, to_write);
     case MS_OP_PUT:
@@ -393,7 +411,7 @@ int ms_auth_decide(struct ms_auth *auth, uint32_t user, const struct ms_auth_req
     int rc;
 
     if (!auth->is_enabled || user == MS_USER_SYSTEM) {
-        *out = (struct ms_auth_decision){.code = MS_RESULT_OK};
+        *out = (struct ms_auth_decision){.code = MS_RESULT_OK, .caller.is_root = true};
         return MS_OK;
     }
     *out = (struct ms_auth_decision){.code = MS_RESULT_PERMISSION_DENIED};
@@ -404,10 +422,29 @@ int ms_auth_decide(struct ms_auth *auth, uint32_t user, const struct ms_auth_req
     }
     MS_TRY(cache_grants(auth, row));
     check.grants = row->grants;
-    rc = row->grants->is_root ? MS_OK : check_request(&check, auth, row->value.name);
-    if (rc == MS_OK) {
-        out->code = MS_RESULT_OK;
+    out->caller = row->grants->caller;
+    if (out->caller.tenant != 0) {
+        const struct ms_tenant *tenant = ms_tenants_by_id(auth, out->caller.tenant);
+
+        if (tenant->settings.state != MS_TENANT_ACTIVE) {
+            out->code = MS_RESULT_TENANT_SUSPENDED;
+            return MS_OK;
+        }
+        check.first_revision = tenant->settings.first_revision;
+    }
+    rc = out->caller.is_root ? MS_OK : check_request(&check, auth, row->value.name);
+    if (rc == MS_OK || rc == MS_ECOMPACTED) {
+        out->code = rc == MS_OK ? MS_RESULT_OK : MS_RESULT_COMPACTED;
     }
     out->key = check.denied_key;
-    return rc == MS_EPERM ? MS_OK : rc;
+    return rc == MS_EPERM || rc == MS_ECOMPACTED ? MS_OK : rc;
+}
+
+struct ms_auth_caller ms_auth_caller_of(struct ms_auth *auth, uint32_t user)
+{
+    struct ms_auth_decision decision;
+
+    (void)ms_auth_decide(auth, user, &(struct ms_auth_request){.need = MS_NEED_ANY_USER},
+                         &decision);
+    return decision.caller;
 }

@@ -37,17 +37,32 @@ struct ms_auth_request {
     void *ctx;
 };
 
+/* Whom a request counts against. It also decides which leases exist for the request. */
+struct ms_auth_caller {
+    uint32_t tenant; /* the ID of the user's tenant, or 0 if it has none or is root */
+    bool is_root;    /* also true for the node itself, and without authentication */
+};
+
+/* Returns true if a lease exists for a caller. `owner` is the ID of the lease's tenant, or 0. */
+static inline bool ms_auth_sees_lease(struct ms_auth_caller caller, uint32_t owner)
+{
+    return owner == 0 || owner == caller.tenant || caller.is_root;
+}
+
 struct ms_auth_decision {
     /*
      * MS_RESULT_OK                 permitted
      * MS_RESULT_NO_CREDENTIALS     the user is anonymous
      * MS_RESULT_INVALID_TOKEN      the user has been deleted or has a new password
      * MS_RESULT_PERMISSION_DENIED  the user lacks a permission
+     * MS_RESULT_TENANT_SUSPENDED   the user's tenant is not active
+     * MS_RESULT_COMPACTED          it reads a revision from before the user's tenant moved here
      */
     enum ms_result_code code;
     /* The key, or the first key of the range, to which access was denied. Empty if there is none.
      */
     struct ms_bytes key;
+    struct ms_auth_caller caller; /* set before check_lease is called */
 };
 
 /*
@@ -60,5 +75,8 @@ struct ms_auth_decision {
  */
 int ms_auth_decide(struct ms_auth *auth, uint32_t user, const struct ms_auth_request *request,
                    struct ms_auth_decision *out);
+
+/* Returns who a user is. Without memory, the result is that of a user who has no role. */
+struct ms_auth_caller ms_auth_caller_of(struct ms_auth *auth, uint32_t user);
 
 #endif

@@ -33,6 +33,7 @@ void ms_auth_fini(struct ms_auth *auth)
     }
     free(auth->rows);
     free(auth->journal.data);
+    free(auth->tenants);
     ms_hash_table_fini(&auth->by_id);
     ms_hash_table_fini(&auth->by_role);
     *auth = (struct ms_auth){0};
@@ -59,9 +60,10 @@ static int compare(const struct ms_auth_change *a, const struct ms_auth_change *
     }
     /*
      * Do not compare the `argument` field of user rows. That field holds the password hash, which
-     * is not part of a user's identity.
+     * is not part of a user's identity. Neither are the settings of a tenant.
      */
-    if (order == 0 && depth == BY_ALL && a->action != MS_AUTH_ADD_USER) {
+    if (order == 0 && depth == BY_ALL && a->action != MS_AUTH_ADD_USER &&
+        a->action < MS_AUTH_SET_TENANT) {
         order = ms_bytes_compare(a->argument, b->argument);
         order = order != 0 ? order : ms_bytes_compare(a->range_end, b->range_end);
     }
@@ -209,9 +211,17 @@ static struct ms_auth_row *add_row(struct ms_auth *auth, uint32_t id,
     return row;
 }
 
+static int index_row(struct ms_auth *auth, const struct ms_auth_row *row)
+{
+    return row->value.action == MS_AUTH_SET_TENANT ? ms_tenants_index(auth, &row->value) : MS_OK;
+}
+
 struct ms_auth_row *ms_auth_insert(struct ms_auth *auth, const struct ms_auth_change *value)
 {
-    return add_row(auth, auth->next_id++, value, count_before(auth, value, BY_ALL, false));
+    struct ms_auth_row *row =
+        add_row(auth, auth->next_id++, value, count_before(auth, value, BY_ALL, false));
+
+    return row != NULL && index_row(auth, row) == MS_OK ? row : NULL;
 }
 
 void ms_auth_free_row(struct ms_auth *auth, struct ms_auth_row *row)
@@ -221,6 +231,9 @@ void ms_auth_free_row(struct ms_auth *auth, struct ms_auth_row *row)
     ms_hash_table_remove(&auth->by_id, &row->node.link);
     if (row->value.action == MS_AUTH_GRANT_ROLE) {
         ms_hash_table_remove(&auth->by_role, &row->holder);
+    }
+    if (row->value.action == MS_AUTH_SET_TENANT) {
+        ms_tenants_unindex(auth, &row->value);
     }
     free(row->grants);
     free(row);
@@ -284,11 +297,13 @@ static bool creates_row(enum ms_auth_action action)
 {
     return action == MS_AUTH_ENABLE || action == MS_AUTH_ADD_USER || action == MS_AUTH_GRANT_ROLE ||
            action == MS_AUTH_ADD_ROLE || action == MS_AUTH_GRANT_PERMISSION ||
-           action == MS_AUTH_ADD_TOKEN_KEY;
+           action == MS_AUTH_ADD_TOKEN_KEY || action == MS_AUTH_SET_TENANT ||
+           action == MS_AUTH_SET_TENANT_DEFAULTS;
 }
 
 int ms_auth_load_record(struct ms_auth *auth, uint32_t id, const uint8_t *value, size_t value_bytes)
 {
+    const struct ms_auth_row *row;
     struct ms_auth_change change;
 
     if (id == MS_AUTH_HEADER_ID) {
@@ -299,7 +314,8 @@ int ms_auth_load_record(struct ms_auth *auth, uint32_t id, const uint8_t *value,
         !creates_row(change.action) || auth->size_bytes > 2 * MS_AUTH_STATE_BYTES_MAX) {
         return MS_ECORRUPT;
     }
-    return add_row(auth, id, &change, auth->count) != NULL ? MS_OK : MS_ENOMEM;
+    row = add_row(auth, id, &change, auth->count);
+    return row != NULL ? index_row(auth, row) : MS_ENOMEM;
 }
 
 static int compare_rows(const void *a, const void *b)

@@ -3,7 +3,7 @@
  * MS_COMMAND_AUTH, and sends apid a copy and then each change.
  *
  * The state is a sorted table. Each row is the change that created it (common/kv/auth_change.h), so
- * rows and changes share one encoding. Six actions create rows:
+ * rows and changes share one encoding. These actions create rows:
  *
  *   MS_AUTH_ENABLE            authentication is enabled
  *   MS_AUTH_ADD_USER          a user and its password hash
@@ -11,6 +11,8 @@
  *   MS_AUTH_ADD_ROLE          a role
  *   MS_AUTH_GRANT_PERMISSION  one permission of a role
  *   MS_AUTH_ADD_TOKEN_KEY     a public key that verifies tokens
+ *   MS_AUTH_SET_TENANT        the prefix and the settings of a role that is a tenant (tenants.h)
+ *   MS_AUTH_SET_TENANT_DEFAULTS  the settings for new tenants
  *
  * Every row has an ID that is never reused. Tokens and commands name a user by the ID of its row. A
  * password change replaces that row, and so invalidates the user's tokens.
@@ -46,6 +48,7 @@
 #define MS_AUTH_HEADER_BYTES      24
 
 struct ms_auth_grants;
+struct ms_tenant_index;
 
 struct ms_auth_row {
     /*
@@ -89,6 +92,8 @@ struct ms_auth {
     struct ms_hash_table by_id;
     struct ms_hash_table by_role; /* the MS_AUTH_GRANT_ROLE rows */
     struct ms_auth_journal journal;
+    size_t tenant_count;
+    struct ms_tenant_index *tenants; /* NULL until there has been a tenant */
 };
 
 /* Consecutive rows of the table. They are valid until the state changes. */
@@ -129,6 +134,13 @@ struct ms_auth_row *ms_auth_find(const struct ms_auth *auth, enum ms_auth_action
  */
 struct ms_auth_row *ms_auth_find_id(const struct ms_auth *auth, enum ms_auth_action action,
                                     uint32_t id);
+
+/*
+ * Returns the next MS_AUTH_GRANT_ROLE row of a role after `previous`, in no particular order, or
+ * NULL at the end. Pass NULL to get the first.
+ */
+struct ms_auth_row *ms_auth_next_holder(const struct ms_auth *auth, struct ms_bytes role,
+                                        const struct ms_auth_row *previous);
 
 /* Returns true if the user has been granted the role. */
 bool ms_auth_has_role(const struct ms_auth *auth, struct ms_bytes user, struct ms_bytes role);

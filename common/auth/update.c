@@ -21,6 +21,8 @@ static struct ms_auth_change row_of(const struct ms_auth_change *change)
         [MS_AUTH_REVOKE_ROLE] = MS_AUTH_GRANT_ROLE,
         [MS_AUTH_DELETE_ROLE] = MS_AUTH_ADD_ROLE,
         [MS_AUTH_REVOKE_PERMISSION] = MS_AUTH_GRANT_PERMISSION,
+        [MS_AUTH_REMOVE_TENANT] = MS_AUTH_SET_TENANT,
+        [MS_AUTH_RESET_TENANT_DEFAULTS] = MS_AUTH_SET_TENANT_DEFAULTS,
     };
     struct ms_auth_change row = *change;
 
@@ -68,6 +70,8 @@ static enum ms_result_code check(const struct ms_auth *auth, const struct ms_aut
         }
         return unless(ms_auth_has_role(auth, MS_AUTH_ROOT, MS_AUTH_ROOT), MS_RESULT_NO_ROOT_ROLE);
     case MS_AUTH_DISABLE:
+    case MS_AUTH_SET_TENANT_DEFAULTS:
+    case MS_AUTH_RESET_TENANT_DEFAULTS:
         return MS_RESULT_OK;
     case MS_AUTH_ADD_USER:
         return unless(!has_user, MS_RESULT_USER_EXISTS);
@@ -87,10 +91,13 @@ static enum ms_result_code check(const struct ms_auth *auth, const struct ms_aut
         return unless(!has_role, MS_RESULT_ROLE_EXISTS);
     case MS_AUTH_DELETE_ROLE:
     case MS_AUTH_GRANT_PERMISSION:
+    case MS_AUTH_SET_TENANT:
         return unless(has_role, MS_RESULT_ROLE_NOT_FOUND);
     case MS_AUTH_REVOKE_PERMISSION:
         return !has_role ? MS_RESULT_ROLE_NOT_FOUND
                          : unless(exists, MS_RESULT_PERMISSION_NOT_GRANTED);
+    case MS_AUTH_REMOVE_TENANT:
+        return unless(exists, MS_RESULT_TENANT_NOT_FOUND);
     case MS_AUTH_ADD_TOKEN_KEY:
         return unless(auth->is_enabled, MS_RESULT_AUTH_DISABLED);
     }
@@ -170,6 +177,8 @@ static size_t find_obsolete(const struct ms_auth *auth, const struct ms_auth_cha
         dependent = ms_auth_named(auth, MS_AUTH_GRANT_ROLE, change->name);
     } else if (change->action == MS_AUTH_DELETE_ROLE) {
         dependent = ms_auth_named(auth, MS_AUTH_GRANT_PERMISSION, change->name);
+        row = ms_auth_find(auth, MS_AUTH_SET_TENANT, change->name);
+        count = row != NULL ? add_position(auth, row, positions, count) : count;
         for (row = NULL; (row = ms_auth_next_holder(auth, change->name, row)) != NULL;) {
             count = add_position(auth, row, positions, count);
         }
@@ -235,6 +244,7 @@ int ms_auth_apply(struct ms_auth *auth, const struct ms_auth_change *change, raf
 
     *code =
         removes_root(auth, change) ? MS_RESULT_INVALID_AUTH_CHANGE : check(auth, change, exists);
+    *code = *code == MS_RESULT_OK ? ms_tenants_check(auth, change) : *code;
     if (*code != MS_RESULT_OK || is_redundant(change, exists)) {
         return MS_OK;
     }

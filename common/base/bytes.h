@@ -58,6 +58,13 @@ static inline int ms_bytes_compare(struct ms_bytes a, struct ms_bytes b)
     return order != 0 ? order : (a.len_bytes > b.len_bytes) - (a.len_bytes < b.len_bytes);
 }
 
+/* Returns true if `bytes` begins with `prefix`. */
+static inline bool ms_bytes_has_prefix(struct ms_bytes bytes, struct ms_bytes prefix)
+{
+    return bytes.len_bytes >= prefix.len_bytes &&
+           ms_bytes_equal(ms_bytes_of(bytes.data, prefix.len_bytes), prefix);
+}
+
 /* Returns true if the bytes start with the C string `prefix`, which must not be empty. */
 static inline bool ms_bytes_starts_with(struct ms_bytes bytes, const char *prefix)
 {

@@ -1,6 +1,7 @@
 #include "common/kv/auth_change.h"
 
 #include "common/base/utf8.h"
+#include "common/kv/tenant.h"
 
 struct ms_key_range ms_auth_change_range(const struct ms_auth_change *change)
 {
@@ -46,6 +47,22 @@ static enum ms_result_code check_permission(const struct ms_auth_change *change)
                     ms_bytes_compare(change->argument, change->range_end) < 0));
 }
 
+static bool is_valid_tenant(const struct ms_auth_change *change)
+{
+    struct ms_tenant_settings settings;
+
+    if (change->access != 0 || !ms_tenant_settings_decode(change->range_end, &settings)) {
+        return false;
+    }
+    if (change->action == MS_AUTH_SET_TENANT_DEFAULTS) {
+        return change->name.len_bytes == 0 && change->argument.len_bytes == 0 &&
+               settings.state == 0;
+    }
+    return change->name.len_bytes > 0 && !ms_bytes_equal_text(change->name, "root") &&
+           ms_tenant_prefix_is_valid(change->argument) && settings.id != 0 && settings.state != 0 &&
+           settings.creation == 0;
+}
+
 /* Checks all fields except the characters of change->name. */
 static enum ms_result_code check_fields(const struct ms_auth_change *change)
 {
@@ -55,12 +72,16 @@ static enum ms_result_code check_fields(const struct ms_auth_change *change)
     if (change->action == MS_AUTH_GRANT_PERMISSION || change->action == MS_AUTH_REVOKE_PERMISSION) {
         return check_permission(change);
     }
+    if (change->action == MS_AUTH_SET_TENANT || change->action == MS_AUTH_SET_TENANT_DEFAULTS) {
+        return is_valid_tenant(change) ? MS_RESULT_OK : MS_RESULT_INVALID_TENANT;
+    }
     if (change->access != 0 || change->range_end.len_bytes != 0) {
         return MS_RESULT_INVALID_AUTH_CHANGE;
     }
     switch (change->action) {
     case MS_AUTH_ENABLE:
     case MS_AUTH_DISABLE:
+    case MS_AUTH_RESET_TENANT_DEFAULTS:
         return require(name_bytes == 0 && argument_bytes == 0);
     case MS_AUTH_ADD_USER:
         return name_bytes == 0 ? MS_RESULT_EMPTY_USER_NAME
@@ -71,6 +92,7 @@ static enum ms_result_code check_fields(const struct ms_auth_change *change)
         return name_bytes == 0 ? MS_RESULT_EMPTY_ROLE_NAME : require(argument_bytes == 0);
     case MS_AUTH_DELETE_USER:
     case MS_AUTH_DELETE_ROLE:
+    case MS_AUTH_REMOVE_TENANT:
         return require(argument_bytes == 0);
     case MS_AUTH_GRANT_ROLE:
     case MS_AUTH_REVOKE_ROLE:
@@ -79,6 +101,8 @@ static enum ms_result_code check_fields(const struct ms_auth_change *change)
         return require(name_bytes == MS_AUTH_PUBLIC_KEY_BYTES && argument_bytes == 0);
     case MS_AUTH_GRANT_PERMISSION:
     case MS_AUTH_REVOKE_PERMISSION:
+    case MS_AUTH_SET_TENANT:
+    case MS_AUTH_SET_TENANT_DEFAULTS:
         break;
     }
     return MS_RESULT_INVALID_AUTH_CHANGE;

@@ -32,8 +32,16 @@ enum ms_auth_action {
     MS_AUTH_GRANT_PERMISSION = 10,  /* name: role; argument: key; also uses range_end and access */
     MS_AUTH_REVOKE_PERMISSION = 11, /* name: role; argument: start key; also uses range_end */
     MS_AUTH_ADD_TOKEN_KEY = 12,     /* name: holds a public key for verifying tokens */
+    /*
+     * The remaining actions need cluster version 4. Only MS_COMMAND_TENANT and a mirror cause them.
+     * range_end holds encoded settings (common/kv/tenant.h).
+     */
+    MS_AUTH_SET_TENANT = 13,          /* name: role; argument: prefix; also uses range_end */
+    MS_AUTH_REMOVE_TENANT = 14,       /* name: role */
+    MS_AUTH_SET_TENANT_DEFAULTS = 15, /* uses range_end */
+    MS_AUTH_RESET_TENANT_DEFAULTS = 16,
 };
-#define MS_AUTH_ACTION_MAX MS_AUTH_ADD_TOKEN_KEY
+#define MS_AUTH_ACTION_MAX MS_AUTH_RESET_TENANT_DEFAULTS
 
 enum ms_auth_access {
     MS_AUTH_READ = 1,
@@ -57,6 +65,7 @@ struct ms_auth_change {
  *   MS_RESULT_EMPTY_ROLE_NAME      a new role has no name
  *   MS_RESULT_INVALID_NAME         a name is too long, is not UTF-8, or has a control character
  *   MS_RESULT_KEY_TOO_LONG         the range of a permission fails ms_key_range_fits()
+ *   MS_RESULT_INVALID_TENANT       the name, the prefix or the settings of a tenant are invalid
  *   MS_RESULT_INVALID_AUTH_CHANGE  any other field is invalid, for example an empty range
  */
 enum ms_result_code ms_auth_change_check(const struct ms_auth_change *change);

@@ -3,12 +3,31 @@
 #include <stdlib.h>
 
 #include "common/kv/auth_change.h"
+#include "common/kv/tenant.h"
+
+static bool imports_tenants(const struct ms_command *command, enum ms_mirror_action action)
+{
+    struct ms_import import;
+    bool has_owner = false;
+
+    if ((action != MS_MIRROR_AUTH && !ms_import_has_leases(command->body, command->body_bytes)) ||
+        ms_import_decode(command->body, command->body_bytes, &import) != MS_RESULT_OK) {
+        return false;
+    }
+    for (uint32_t i = 0; i < import.lease_count; i++) {
+        has_owner |= ms_import_next_lease(&import).owner != 0;
+    }
+    return has_owner || import.mirror.auth_change.action >= MS_AUTH_SET_TENANT;
+}
 
 static uint32_t version_of_import(const struct ms_command *command)
 {
     const enum ms_mirror_action action =
         ms_import_mirror_action(command->body, command->body_bytes);
 
+    if (action == MS_MIRROR_TENANT || imports_tenants(command, action)) {
+        return MS_CLUSTER_VERSION_4;
+    }
     if (action == MS_MIRROR_NONE) {
         return MS_CLUSTER_VERSION_2;
     }
@@ -27,8 +46,18 @@ static uint32_t version_of_auth(const struct ms_command *command)
 {
     struct ms_auth_change change;
 
-    return ms_auth_change_decode(command->body, command->body_bytes, &change) == MS_OK
+    return ms_auth_change_decode(command->body, command->body_bytes, &change) == MS_OK &&
+                   change.action < MS_AUTH_SET_TENANT
                ? MS_CLUSTER_VERSION_2
+               : MS_COMMAND_VERSION_UNKNOWN;
+}
+
+static uint32_t version_of_tenant(const struct ms_command *command)
+{
+    struct ms_tenant_request request;
+
+    return ms_tenant_request_decode(ms_bytes_of(command->body, command->body_bytes), &request)
+               ? MS_CLUSTER_VERSION_4
                : MS_COMMAND_VERSION_UNKNOWN;
 }
 

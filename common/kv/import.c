@@ -4,6 +4,7 @@
 
 #include "common/kv/command.h"
 #include "common/kv/op.h"
+#include "common/kv/tenant.h"
 
 static MS_WIRE_INLINE void wire_header(struct ms_wire *wire, struct ms_import *import)
 {
@@ -56,7 +57,8 @@ static void wire_lease(struct ms_wire *wire, struct ms_import_lease *lease)
     MS_WIRE_U64(wire, &lease->id);
     MS_WIRE_U64(wire, &lease->ttl_s);
     MS_WIRE_U32(wire, &lease->hold_s);
-    MS_WIRE_U32(wire, &lease->action);
+    MS_WIRE_U16(wire, &lease->action);
+    MS_WIRE_U16(wire, &lease->owner);
 }
 
 static bool has_revisions(const struct ms_import *import)
@@ -84,7 +86,17 @@ enum ms_mirror_action ms_import_mirror_action(const uint8_t *data, size_t len_by
 
 static bool has_items(enum ms_mirror_action action)
 {
-    return action == MS_MIRROR_NONE || action == MS_MIRROR_WRITE || action == MS_MIRROR_STAGE;
+    return !ms_mirror_is_for_standby(action) || action == MS_MIRROR_WRITE ||
+           action == MS_MIRROR_STAGE;
+}
+
+bool ms_import_has_leases(const uint8_t *data, size_t len_bytes)
+{
+    struct ms_wire wire = ms_wire_reader(data, len_bytes);
+    struct ms_import import = {0};
+
+    wire_header(&wire, &import);
+    return import.lease_count > 0;
 }
 
 bool ms_import_grows_store(const uint8_t *data, size_t len_bytes)
@@ -244,7 +256,8 @@ static enum ms_result_code check_leases(struct ms_import import, size_t len_byte
     for (uint32_t i = 0; i < import.lease_count; i++) {
         const struct ms_import_lease lease = ms_import_next_lease(&import);
 
-        if (lease.id <= last_id || lease.action > MS_IMPORT_REMOVE) {
+        if (lease.id <= last_id || lease.action > MS_IMPORT_REMOVE ||
+            lease.owner > MS_TENANTS_MAX) {
             return MS_RESULT_INVALID;
         }
         if (lease.action != MS_IMPORT_REMOVE &&

@@ -54,6 +54,7 @@ struct ms_import_lease {
      */
     uint32_t hold_s;
     uint32_t action; /* enum ms_import_action */
+    uint32_t owner;  /* the ID of a tenant, or 0 */
 };
 
 /*
@@ -94,8 +95,21 @@ enum ms_mirror_action {
      * and the standby has MS_STANDBY_DRAINED or is a demoted primary.
      */
     MS_MIRROR_TAKE_OVER = 9,
+    /*
+     * Writes leases or sorted keys of a tenant that is being imported to an ordinary cluster.
+     * `epoch` is the tenant's ID, and the revision of the position and of the keys is its first
+     * revision. The keys get the next revision instead, and keep their create revisions and
+     * versions.
+     */
+    MS_MIRROR_TENANT = 10,
 };
-#define MS_MIRROR_ACTION_MAX MS_MIRROR_TAKE_OVER
+#define MS_MIRROR_ACTION_MAX MS_MIRROR_TENANT
+
+/* Returns true for the actions that read or change the state of a standby. */
+static inline bool ms_mirror_is_for_standby(enum ms_mirror_action action)
+{
+    return action != MS_MIRROR_NONE && action != MS_MIRROR_TENANT;
+}
 
 /* Returns true for the actions that make a standby writable. */
 static inline bool ms_mirror_is_promotion(enum ms_mirror_action action)
@@ -142,6 +156,9 @@ enum ms_mirror_action ms_import_mirror_action(const uint8_t *data, size_t len_by
  * so a standby can be promoted even if it is full.
  */
 bool ms_import_grows_store(const uint8_t *data, size_t len_bytes);
+
+/* Returns true if an encoded batch, which may be invalid, announces leases. */
+bool ms_import_has_leases(const uint8_t *data, size_t len_bytes);
 
 /* Encodes the header and the mirror section of a batch, and returns the address after them. */
 uint8_t *ms_import_put_header(const struct ms_import *import, uint8_t *dst);

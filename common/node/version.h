@@ -22,6 +22,8 @@
 #define MS_CLUSTER_VERSION_2 2u
 /* Released in 0.3.0. Adds zones, standbys, timestamps and separated RocksDB values. */
 #define MS_CLUSTER_VERSION_3 3u
+/* Not released yet. Adds tenants. */
+#define MS_CLUSTER_VERSION_4 4u
 
 /*
  * The lowest version at which this build serves, which MS_RELEASE_MIN must support. Entries of the
@@ -29,7 +31,7 @@
  */
 #define MS_CLUSTER_VERSION_MIN MS_CLUSTER_VERSION_3
 /* The latest of these versions. Read it only through ms_version_cluster_max(). */
-#define MS_CLUSTER_VERSION_MAX MS_CLUSTER_VERSION_3
+#define MS_CLUSTER_VERSION_MAX MS_CLUSTER_VERSION_4
 
 /* Returns the highest cluster version that this build supports. */
 uint32_t ms_version_cluster_max(void);

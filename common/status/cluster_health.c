@@ -57,6 +57,7 @@ void ms_node_status_read(struct ms_node_status *node, const struct ms_status_pag
     node->history_start_s = ms_status_get(&storaged->history.start_time_s);
     node->early_compaction_s = ms_status_get(&storaged->history.early_time_s);
     read_text(node->early_compaction_prefix, storaged->history.early_prefix, MS_SLOW_NAME_BYTES);
+    read_text(node->delayed_tenant, storaged->history.delayed_tenant, MS_SLOW_NAME_BYTES);
     node->backup_interval_s = ms_status_get(&page->supervisor.backup_interval_s);
     node->backup_time_s = ms_status_get(&page->supervisor.backup_time_s);
     node->backup_size_bytes = ms_status_get(&page->supervisor.backup_size_bytes);

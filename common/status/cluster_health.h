@@ -59,6 +59,7 @@ struct ms_node_status {
     uint64_t history_start_s;
     uint64_t early_compaction_s;
     char early_compaction_prefix[MS_SLOW_NAME_BYTES]; /* like standby_difference */
+    char delayed_tenant[MS_SLOW_NAME_BYTES];          /* likewise */
 };
 
 /* The states of a cluster, from best to worst. */

@@ -358,7 +358,9 @@ static bool build_history(const struct ms_node_status *node, struct v3_arena *ar
         .limit_bytes = node->history_limit_bytes <= INT64_MAX ? node->history_limit_bytes : 0,
         .early_compaction_seconds = node->early_compaction_s};
     return copy_text(arena, node->early_compaction_prefix, sizeof(node->early_compaction_prefix),
-                     &out->history->early_compaction_prefix);
+                     &out->history->early_compaction_prefix) &&
+           copy_text(arena, node->delayed_tenant, sizeof(node->delayed_tenant),
+                     &out->history->delayed_tenant);
 }
 
 /* Returns false if out of memory. */

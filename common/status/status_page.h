@@ -19,6 +19,7 @@
 #include "common/base/err.h"
 #include "common/base/types.h"
 #include "common/config/config.h"
+#include "common/kv/tenant.h"
 #include "common/node/outage.h"
 #include "common/status/member_health.h"
 #include "common/status/role_page.h"
@@ -160,6 +161,16 @@ static inline void ms_status_set(struct ms_status_value *field, uint64_t value)
     atomic_store_explicit(&field->word, value, memory_order_release);
 }
 
+/* Publishes a text in the caller's own part of the page, cut off to fit `dst` with its NUL. */
+static inline void ms_status_set_text(_Atomic char *dst, size_t dst_bytes, struct ms_bytes text)
+{
+    for (size_t i = 0; i < dst_bytes && i <= text.len_bytes; i++) {
+        const bool is_end = i == text.len_bytes || i + 1 == dst_bytes;
+
+        atomic_store_explicit(&dst[i], is_end ? '\0' : (char)text.data[i], memory_order_relaxed);
+    }
+}
+
 /* Returns the value that was last published. */
 static inline uint64_t ms_status_get(const struct ms_status_value *field)
 {
@@ -234,12 +245,34 @@ struct ms_history_status {
     struct ms_status_value early_time_s; /* Unix time of this member's last early compaction */
     /* Most writes before it had this prefix. Untrusted text, like standby_difference. */
     _Atomic char early_prefix[MS_SLOW_NAME_BYTES];
+    /* The tenant whose writes are delayed most, or "". Untrusted text too. */
+    _Atomic char delayed_tenant[MS_SLOW_NAME_BYTES];
     /* `bytes` more can be put before `revision` or a later one is compacted early. */
     struct {
         struct ms_status_value revision;
         struct ms_status_value bytes;
     } spare[MS_STATUS_SPARES_MAX];
     struct ms_status_value spare_count;
+};
+
+/* What a tenant uses in the whole cluster. It is set before the engine's commit. */
+struct ms_tenant_status {
+    struct ms_status_value bytes;
+    struct ms_status_value keys;
+    struct ms_status_value leases;
+    struct ms_status_value history_bytes; /* all that it has produced */
+    struct ms_status_value is_paced;      /* 1 while its puts must wait (storaged/space/pacer.h) */
+};
+
+/* What a tenant causes in one apid. */
+struct ms_tenant_load {
+    struct ms_status_value name_hash; /* tells the tenant from an earlier one with the same ID */
+    struct ms_status_value watches;
+    struct ms_status_value connections;
+    struct ms_status_value requests;
+    struct ms_status_value request_ns;
+    struct ms_status_value delayed_ns;
+    struct ms_status_value rejected;
 };
 
 struct ms_storaged_status {
@@ -290,6 +323,7 @@ struct ms_storaged_status {
     struct ms_status_value running_hash[MS_RUNNING_HASH_WORDS + 1];
 
     struct ms_history_status history;
+    struct ms_tenant_status tenants[MS_TENANT_SLOTS];
 
     /* The log thread writes this group, so it has its own cache line. */
     alignas(64) struct ms_status_value log_first_index;
@@ -306,6 +340,8 @@ struct ms_apid_status {
     struct ms_status_value watches;
     /* A struct ms_slow_totals and its checksum. Only status_page.c accesses this field. */
     struct ms_status_value slow_totals[sizeof(struct ms_slow_totals) / sizeof(uint64_t) + 1];
+    struct ms_status_value has_tenants; /* 1 once `tenants` has been used */
+    struct ms_tenant_load tenants[MS_TENANT_SLOTS];
 };
 
 struct ms_status_page {

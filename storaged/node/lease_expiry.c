@@ -403,6 +403,18 @@ static bool update_leader_timers(struct lease_expiry *expiry)
     return lessor_is_primary(expiry->lessor);
 }
 
+/* Returns the lease with this id, or NULL if it does not exist for the user. */
+static const struct lease *find_lease(const struct lease_expiry *expiry, uint32_t user, uint64_t id)
+{
+    struct apply *apply = expiry->options.apply;
+    const struct lease *lease = lease_table_find(apply_leases(apply), id);
+
+    return lease == NULL || lease->owner == 0 ||
+                   ms_auth_sees_lease(apply_caller_of(apply, user), lease->owner)
+               ? lease
+               : NULL;
+}
+
 /* Returns the remaining time of a lease, or 0 if the lease does not exist. */
 static uint64_t remaining_ms(const struct lease_expiry *expiry, uint64_t id)
 {
@@ -431,7 +443,7 @@ static uint64_t renew(struct lease_expiry *expiry, const struct lessor_renewal *
 static void read_for_renewal(struct lease_expiry *expiry, const struct ms_lease_read *read,
                              struct ms_lease_info *info)
 {
-    const struct lease *lease = lease_table_find(apply_leases(expiry->options.apply), read->lease);
+    const struct lease *lease = find_lease(expiry, read->user, read->lease);
     struct lessor_renewal renewal = {.id = read->lease,
                                      .term = applier_meta(expiry->options.applier)->applied_term};
 
@@ -479,13 +491,14 @@ static int read_one(struct lease_expiry *expiry, const struct ms_lease_read *rea
                     struct response_payload *payload, struct ms_err *err)
 {
     const struct ms_history_pos from = {.revision = read->from_revision, .sub = read->from_sub};
-    const struct lease *lease = lease_table_find(apply_leases(expiry->options.apply), read->lease);
+    const struct lease *lease = find_lease(expiry, read->user, read->lease);
 
     if (lease == NULL) {
         payload->info->status = MS_ENOENT;
         return MS_OK;
     }
     payload->info->ttl_s = lease->ttl_s;
+    payload->info->owner = lease->owner;
     payload->info->renewal_index = lease->renewal_index;
     payload->info->is_leader = update_leader_timers(expiry);
     payload->info->remaining_ms = remaining_ms(expiry, read->lease);
@@ -497,6 +510,8 @@ static int read_one(struct lease_expiry *expiry, const struct ms_lease_read *rea
 static int read_list(struct lease_expiry *expiry, const struct ms_lease_read *read,
                      struct response_payload *payload, struct ms_err *err)
 {
+    const struct ms_auth_caller caller = apply_caller_of(expiry->options.apply, read->user);
+    const struct lease_table *leases = apply_leases(expiry->options.apply);
     size_t max = payload->capacity_bytes / sizeof(struct ms_lease_list_entry);
     uint64_t *ids = malloc(max * sizeof(ids[0]));
     size_t count = 0;
@@ -510,11 +525,15 @@ static int read_list(struct lease_expiry *expiry, const struct ms_lease_read *re
     for (size_t i = 0; i < count; i++) {
         const struct ms_lease_list_entry listed = {
             .id = ids[i], .deadline_ns = lessor_deadline(expiry->lessor, ids[i]).ns};
+        const struct lease *lease = lease_table_find(leases, ids[i]);
 
-        memcpy(payload->dst + payload->used, &listed, sizeof(listed));
-        payload->used += sizeof(listed);
+        payload->info->lease = ids[i];
+        if (caller.is_root || (lease != NULL && lease->owner == caller.tenant)) {
+            memcpy(payload->dst + payload->used, &listed, sizeof(listed));
+            payload->used += sizeof(listed);
+            payload->info->count++;
+        }
     }
-    payload->info->count = (uint32_t)count;
     payload->info->more = count == max;
     free(ids);
     return rc;
@@ -531,7 +550,9 @@ static int read_all_keys(struct lease_expiry *expiry, const struct ms_lease_read
 
     MS_TRY(lease_table_list(engine, read->lease, ids, LEASES_PER_KEY_QUERY, &count, err));
     for (size_t i = 0; i < LEASES_PER_KEY_QUERY; i++) {
-        MS_TRY(lease_table_keys(engine, info->lease, &from, on_key, payload, err));
+        if (find_lease(expiry, read->user, info->lease) != NULL) {
+            MS_TRY(lease_table_keys(engine, info->lease, &from, on_key, payload, err));
+        }
         if (info->more != 0 || i == count) {
             return MS_OK;
         }

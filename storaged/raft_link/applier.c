@@ -27,7 +27,7 @@ static void refresh_state(struct applier *applier)
     applier->needs_wakeup = applier->needs_wakeup || cluster_version != applier->cluster_version;
     applier->cluster_version = cluster_version;
     engine_meta(applier->options.engine, &applier->meta);
-    apply_publish_standby(applier->options.apply, applier->options.status, applier->meta.applied);
+    apply_publish(applier->options.apply, applier->options.status, applier->meta.applied);
     applier->options.api->auth = apply_auth(applier->options.apply);
     applier->options.api->alarms = apply_alarm_kinds(applier->options.apply);
 }

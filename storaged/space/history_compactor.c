@@ -6,6 +6,7 @@
 
 #include "common/base/log.h"
 #include "common/kv/command.h"
+#include "common/kv/standby.h"
 #include "common/node/event.h"
 #include "storaged/disk/node_dirs.h"
 #include "storaged/state_machine/live_size.h"
@@ -49,9 +50,7 @@ static void report_forced(struct history_compactor *compactor, const struct rete
     char prefix[HISTORY_SIZE_PREFIX_BYTES];
 
     history_size_main_prefix(input->size, prefix);
-    for (size_t i = 0; i < sizeof(prefix); i++) {
-        atomic_store_explicit(&status->early_prefix[i], prefix[i], memory_order_relaxed);
-    }
+    ms_status_set_text(status->early_prefix, MS_SLOW_NAME_BYTES, ms_bytes_of_text(prefix));
     ms_status_set(&status->early_time_s, ms_clock_wall_ms() / 1000);
     if (compactor->metrics != NULL) {
         ms_metrics_add(compactor->metrics, MS_METRIC_HISTORY_FORCED, 1);
@@ -175,10 +174,29 @@ static void measure_space(struct history_compactor *compactor, struct retention_
     input->is_full = is_disk_full || engine->memory_full;
 }
 
+static void serve_tenants(struct history_compactor *compactor, const struct retention_input *input,
+                          struct retention_decision decision)
+{
+    const struct apply *apply = applier_state_machine(compactor->applier);
+    const struct pacer_input pace = {.auth = apply_auth(apply),
+                                     .usage = apply_tenant_usage(apply),
+                                     .now = input->now,
+                                     .period_ms = retention_period_ms(input),
+                                     .recent_bytes =
+                                         history_size_after(input->size, decision.aged_revision),
+                                     .limit_bytes = decision.limit_bytes};
+
+    tenant_history_pace(&compactor->tenants, &pace, &compactor->page->storaged);
+    if (input->has_tenants && input->is_leader && apply_standby(apply)->role != MS_STANDBY_ACTIVE) {
+        tenant_history_announce(&compactor->tenants, compactor->applier, input->now);
+    }
+}
+
 void history_compactor_run(struct history_compactor *compactor, struct ms_instant now)
 {
     const struct ms_store_meta *meta = applier_meta(compactor->applier);
     const struct history_size *size = applier_history_size(compactor->applier);
+    const struct ms_auth *auth;
     struct retention_decision decision;
     struct retention_input input;
     struct ms_raft_status status;
@@ -196,6 +214,7 @@ void history_compactor_run(struct history_compactor *compactor, struct ms_instan
         return;
     }
     live = apply_live_size(applier_state_machine(compactor->applier));
+    auth = apply_auth(applier_state_machine(compactor->applier));
     input = (struct retention_input){
         .config = compactor->config,
         .size = size,
@@ -209,7 +228,10 @@ void history_compactor_run(struct history_compactor *compactor, struct ms_instan
         .has_full_follower = ms_status_get(&compactor->page->raftd.has_full_follower) != 0,
         .is_leader = ms_status_page_read(compactor->page, false, &status) == MS_OK &&
                      status.role == MS_RAFT_LEADER,
-        .is_standby = applier_is_mirrored(compactor->applier)};
+        .is_standby = applier_is_mirrored(compactor->applier),
+        .has_tenants = auth->tenant_count > 0,
+        .skipped_revisions =
+            ms_tenants_skipped_revisions(auth, meta->revision, compactor->config->history)};
     measure_space(compactor, &input);
     decision = retention_decide(&compactor->retention, &input);
     compactor->decide_at = ms_clock_add_ms(now, HISTORY_COMPACTOR_INTERVAL_MS);
@@ -218,6 +240,7 @@ void history_compactor_run(struct history_compactor *compactor, struct ms_instan
     compactor->budget->input.history_limit_bytes = decision.limit_bytes;
     publish_size(compactor, &input, decision.limit_bytes);
     publish_start(compactor, &input);
+    serve_tenants(compactor, &input, decision);
     if (decision.revision != 0) {
         propose(compactor, &input, decision);
     }

@@ -13,6 +13,7 @@
 #include "common/status/status_page.h"
 #include "storaged/space/disk_budget.h"
 #include "storaged/space/retention.h"
+#include "storaged/space/tenant_history.h"
 
 /* Time after which a proposed compaction is considered lost if it has not been applied. */
 #define HISTORY_COMPACTOR_RETRY_MS 500
@@ -48,6 +49,7 @@ struct history_compactor {
     /* When the history's start was last looked up, and the first revision that it dates, or 0. */
     struct ms_instant dated_at;
     uint64_t dated_revision;
+    struct tenant_history tenants;
 };
 
 /*

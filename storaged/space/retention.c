@@ -4,7 +4,7 @@
 
 #include "storaged/space/policy.h"
 
-static uint64_t period_ms(const struct retention_input *input)
+uint64_t retention_period_ms(const struct retention_input *input)
 {
     return MAX(input->config->history_retention_ms, RETENTION_MIN_MS);
 }
@@ -24,8 +24,9 @@ static void add_sample(struct retention *retention, const struct retention_input
         struct retention_sample *last = sample_at(retention, retention->count - 1);
 
         last->peak_live_bytes = MAX(last->peak_live_bytes, input->peak_live_bytes);
-        if (last->revision == input->revision || ms_clock_elapsed_ms(last->at, input->now) <=
-                                                     period_ms(input) / (RETENTION_SAMPLES / 2)) {
+        if (last->revision == input->revision ||
+            ms_clock_elapsed_ms(last->at, input->now) <=
+                retention_period_ms(input) / (RETENTION_SAMPLES / 2)) {
             return;
         }
     }
@@ -48,7 +49,8 @@ static bool has_aged(struct retention *retention, size_t position,
                      const struct retention_input *input)
 {
     return position < retention->count &&
-           ms_clock_elapsed_ms(sample_at(retention, position)->at, input->now) >= period_ms(input);
+           ms_clock_elapsed_ms(sample_at(retention, position)->at, input->now) >=
+               retention_period_ms(input);
 }
 
 /*
@@ -242,18 +244,22 @@ struct retention_decision retention_decide(struct retention *retention,
     struct retention_decision decision;
     uint64_t deleted;
     uint64_t expired;
+    uint64_t aged;
 
     add_sample(retention, input);
-    expired = aged_revision(retention, input);
+    aged = aged_revision(retention, input);
     deleted = deleted_bytes(retention, input);
-    expired = MIN(expired, granted_hold(input, deleted));
-    expired = input->is_standby ? 0 : MIN(expired, space_sub(input->revision, revisions));
+    expired = MIN(aged, granted_hold(input, deleted));
+    expired = MIN(expired, space_sub(input->revision, revisions + input->skipped_revisions));
+    expired = input->is_standby ? 0 : expired;
     if (is_disabled(input)) {
         return (struct retention_decision){.limit_bytes = UINT64_MAX};
     }
     decision = enforce_limit(input, deleted);
+    decision.aged_revision = aged;
     if (decision.revision > input->compact_revision) {
-        decision.is_forced = decision.revision > expired;
+        decision.is_forced =
+            decision.revision > (input->has_tenants ? MIN(aged, input->hold) : expired);
         decision.revision = MAX(decision.revision, expired);
     } else {
         /*

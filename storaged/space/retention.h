@@ -16,6 +16,9 @@
  * A delete only moves bytes from the live data to the history, and adds tombstones. These bytes
  * need no reserve, and do not count toward the default of --history-max-bytes.
  *
+ * With tenants, only a compaction within --history-retention or past a reader counts as early,
+ * because any tenant can use up a number of revisions.
+ *
  * A standby must keep all the history that its source has, so it compacts by itself only to make
  * space, even with `--history 0`. Its limits are somewhat higher than those of its source.
  *
@@ -97,6 +100,8 @@ struct retention_input {
     bool has_full_follower;
     bool is_leader;
     bool is_standby;
+    bool has_tenants;
+    uint64_t skipped_revisions; /* unused revisions, which do not count toward --history */
 };
 
 /* What limits the history. */
@@ -113,7 +118,11 @@ struct retention_decision {
     uint64_t limit_bytes;       /* the limit on the history, or UINT64_MAX for none */
     enum retention_space space; /* the source of that limit */
     bool is_forced; /* true if the limit forces the removal of history that has not expired */
+    uint64_t aged_revision; /* the newest revision that is older than the retention period */
 };
+
+/* Returns the retention period. */
+uint64_t retention_period_ms(const struct retention_input *input);
 
 /*
  * Returns how many more bytes of key versions can be put before a held revision is compacted, or

@@ -1,6 +1,7 @@
 /*
  * Decides whether a key may be put. Single-key commands, transactions and imports all ask here, so
- * a limit on what the store holds needs no other check.
+ * a limit on what the store holds needs no other check. A tenant's quota is decided for the whole
+ * command, so that a transaction can make space for its own puts.
  *
  * A command asks for each of its puts before it changes anything, and is rejected as a whole. A put
  * is admitted only once: not again for the result of a retry, for the last part of a staged write,
@@ -33,13 +34,49 @@ static inline enum ms_result_code apply_admit_put(const struct apply *apply, con
         return MS_RESULT_TOO_MANY_LEASES;
     }
     if (source == APPLY_LEASE_NAMED && kv->lease != 0) {
-        const struct lease *lease = lease_table_find(apply->lease_table, kv->lease);
+        const struct lease *lease = apply_find_lease(apply, kv->lease);
 
         /* Another key's private lease ends with that key, maybe before this one is attached. */
         if (lease == NULL ||
             (lease->is_key_owned && (current == NULL || current->lease != kv->lease))) {
             return MS_RESULT_LEASE_NOT_FOUND;
         }
+    }
+    return MS_RESULT_OK;
+}
+
+/* Adds a put to *growth. `current` is the version that it replaces, or NULL. */
+static inline void apply_grow(struct apply_growth *growth, const struct ms_kv *kv,
+                              const struct ms_kv *current)
+{
+    growth->bytes += current != NULL ? (int64_t)kv->value_bytes - (int64_t)current->value_bytes
+                                     : (int64_t)tenant_usage_bytes_of(kv);
+    growth->keys += current == NULL;
+    growth->has_new_key |= current == NULL;
+}
+
+/*
+ * Returns MS_RESULT_OK if the caller's tenant may grow this much. Existing keys may grow to 110% of
+ * the quota, so that Kubernetes can still renew its leader leases and mark objects for deletion.
+ */
+static inline enum ms_result_code apply_admit_growth(const struct apply *apply,
+                                                     const struct apply_growth *growth)
+{
+    const uint32_t id = apply->caller.tenant;
+    const struct tenant_counters *used = &apply->tenant_usage.by_id[id];
+    struct ms_tenant_amounts quota;
+
+    if (id == 0) {
+        return MS_RESULT_OK;
+    }
+    quota = ms_tenants_by_id(&apply->auth, id)->settings.quota;
+    quota.bytes += growth->has_new_key ? 0 : quota.bytes / 10;
+    if ((growth->bytes > 0 && used->bytes + (uint64_t)growth->bytes > quota.bytes) ||
+        (growth->keys > 0 && used->keys + (uint64_t)growth->keys > quota.keys) ||
+        (growth->leases > 0 &&
+         lease_table_count_owned(apply->lease_table, id) + (uint64_t)growth->leases >
+             quota.leases)) {
+        return MS_RESULT_TENANT_FULL;
     }
     return MS_RESULT_OK;
 }

@@ -70,7 +70,7 @@ static void publish_flag(struct ms_status_value *out, bool is_set, raft_index ap
     }
 }
 
-void apply_publish_standby(struct apply *apply, struct ms_storaged_status *out, raft_index applied)
+void apply_publish(struct apply *apply, struct ms_storaged_status *out, raft_index applied)
 {
     const uint32_t flags =
         apply->standby.role == MS_STANDBY_ACTIVE ? apply->standby.position.flags : 0;
@@ -78,6 +78,15 @@ void apply_publish_standby(struct apply *apply, struct ms_storaged_status *out, 
     apply->status = out;
     publish_flag(&out->superseded_index, (flags & MS_STANDBY_SUPERSEDED) != 0, applied);
     publish_flag(&out->seeding_index, (flags & MS_STANDBY_COPYING_KEYS) != 0, applied);
+    for (size_t i = 0; i < apply->auth.tenant_count; i++) {
+        const uint32_t id = ms_tenants_at(&apply->auth, i)->settings.id;
+        const struct tenant_counters *counters = &apply->tenant_usage.by_id[id];
+
+        ms_status_set(&out->tenants[id].bytes, counters->bytes);
+        ms_status_set(&out->tenants[id].keys, counters->keys);
+        ms_status_set(&out->tenants[id].leases, lease_table_count_owned(apply->lease_table, id));
+        ms_status_set(&out->tenants[id].history_bytes, counters->history_bytes);
+    }
 }
 
 int apply_commit(struct apply *apply, const struct ms_store_meta *meta, struct ms_err *err)
@@ -93,10 +102,11 @@ int apply_commit(struct apply *apply, const struct ms_store_meta *meta, struct m
     if (apply->cluster_version >= MS_CLUSTER_VERSION_2) {
         MS_TRY_GOTO(out, live_size_store(&apply->live_size, apply->engine, err));
     }
+    MS_TRY_GOTO(out, tenant_usage_store(&apply->tenant_usage, apply->engine, err));
     MS_TRY_GOTO(out, apply_revision_bump_store(apply, meta, err));
     MS_TRY_GOTO(out, apply_conf_store(apply, meta->applied, err));
     if (apply->status != NULL) {
-        apply_publish_standby(apply, apply->status, meta->applied);
+        apply_publish(apply, apply->status, meta->applied);
     }
     MS_TRY_GOTO(out, engine_commit(apply->engine, meta, err));
     apply->is_batch_open = false;
@@ -122,6 +132,11 @@ struct lease_table *apply_leases(struct apply *apply)
 const struct history_size *apply_history_size(const struct apply *apply)
 {
     return &apply->history_size;
+}
+
+const struct tenant_usage *apply_tenant_usage(const struct apply *apply)
+{
+    return &apply->tenant_usage;
 }
 
 struct live_size *apply_live_size(struct apply *apply)

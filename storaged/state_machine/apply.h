@@ -12,6 +12,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/auth/decide.h"
 #include "common/base/err.h"
 #include "common/base/types.h"
 #include "common/ipc/catalog.h"
@@ -143,7 +144,13 @@ raft_term apply_entry_term(const struct apply *apply);
  */
 bool apply_may_renew(struct apply *apply, uint32_t user, uint64_t lease);
 
-struct ms_auth;
+/* Returns ms_auth_caller_of() for the users and roles as of the last engine commit. */
+struct ms_auth_caller apply_caller_of(struct apply *apply, uint32_t user);
+
+struct tenant_usage;
+
+/* Returns what the tenants use. The pointer is valid until apply_destroy(). */
+const struct tenant_usage *apply_tenant_usage(const struct apply *apply);
 
 /*
  * Returns the users and roles as of the last engine commit. The pointer is valid until
@@ -179,10 +186,10 @@ void apply_record_events(struct apply *apply, node_id self, raft_index after);
 struct ms_storaged_status;
 
 /*
- * Updates superseded_index and seeding_index in `out`, now and before every later engine commit.
- * `applied` is the current applied index.
+ * Updates superseded_index, seeding_index and the tenants in `out`, now and before every later
+ * engine commit. `applied` is the current applied index.
  */
-void apply_publish_standby(struct apply *apply, struct ms_storaged_status *out, raft_index applied);
+void apply_publish(struct apply *apply, struct ms_storaged_status *out, raft_index applied);
 
 struct history_size;
 

@@ -68,26 +68,7 @@ static int remove_record(void *ctx, uint32_t id)
 
 /* ---- changes ---- */
 
-static struct ms_auth_change change_of(const struct apply_step *step)
-{
-    struct ms_auth_change change = {0};
-
-    /* This cannot fail, because apply_check_understood() has decoded the change before. */
-    (void)ms_auth_change_decode(step->command->body, step->command->body_bytes, &change);
-    return change;
-}
-
-int apply_auth_estimate(struct apply_step *step, struct engine_batch_size *batch_size)
-{
-    const struct ms_auth_change change = change_of(step);
-
-    *batch_size = (struct engine_batch_size){
-        .operations = ms_auth_count_affected(&step->apply->auth, &change),
-        .bytes = MS_AUTH_HEADER_BYTES};
-    return MS_OK;
-}
-
-int apply_auth_change(struct apply_step *step, const struct ms_auth_change *change)
+int apply_auth_store(struct apply_step *step, const struct ms_auth_change *change)
 {
     const struct ms_auth_records records = {
         .put = put_record, .remove = remove_record, .ctx = step};
@@ -99,18 +80,12 @@ int apply_auth_change(struct apply_step *step, const struct ms_auth_change *chan
                            : rc;
 }
 
-int apply_auth_command(struct apply_step *step)
-{
-    const struct ms_auth_change change = change_of(step);
-
-    return apply_auth_change(step, &change);
-}
-
 /* ---- authorization ---- */
 
 struct lease_check {
     struct apply_step *step;
     bool is_committed; /* true if the engine has no uncommitted changes */
+    const struct ms_auth_caller *caller;
     int status;
 };
 
@@ -144,8 +119,9 @@ static int check_lease(void *ctx, uint64_t id)
     const struct lease_writer writer = {.user = check->step->command->user,
                                         .auth_revision = (uint32_t)apply->auth.revoked_revision};
 
-    if (lease == NULL || (lease->writer.user == writer.user &&
-                          lease->writer.auth_revision == writer.auth_revision)) {
+    if (lease == NULL || !ms_auth_sees_lease(*check->caller, lease->owner) ||
+        (lease->writer.user == writer.user &&
+         lease->writer.auth_revision == writer.auth_revision)) {
         return MS_OK;
     }
     if (!check->is_committed) {
@@ -162,13 +138,19 @@ bool apply_may_renew(struct apply *apply, uint32_t user, uint64_t lease)
     const struct ms_command command = {
         .kind = MS_COMMAND_LEASE_RENEW, .user = user, .lease.lease = lease};
     struct apply_step step = {.apply = apply, .command = &command};
-    struct lease_check check = {.step = &step, .is_committed = false}; /* uses only the cache */
+    struct ms_auth_decision decision;
+    /* The check uses only the cache. */
+    struct lease_check check = {.step = &step, .is_committed = false, .caller = &decision.caller};
     const struct ms_auth_request request = {
         .need = MS_NEED_COMMAND, .command = &command, .check_lease = check_lease, .ctx = &check};
-    struct ms_auth_decision decision;
 
     return ms_auth_decide(&apply->auth, user, &request, &decision) == MS_OK &&
            decision.code == MS_RESULT_OK;
+}
+
+struct ms_auth_caller apply_caller_of(struct apply *apply, uint32_t user)
+{
+    return ms_auth_caller_of(&apply->auth, user);
 }
 
 void apply_auth_on_attach(const struct apply_step *step, uint64_t id)
@@ -199,7 +181,9 @@ int apply_authorize(struct apply_step *step, bool is_committed)
 {
     const struct ms_command *command = step->command;
     struct apply *apply = step->apply;
-    struct lease_check check = {.step = step, .is_committed = is_committed};
+    struct ms_auth_decision decision;
+    struct lease_check check = {
+        .step = step, .is_committed = is_committed, .caller = &decision.caller};
     struct ms_auth_request request = {.need = MS_NEED_COMMAND,
                                       .command = command,
                                       .op = apply->tree.ops,
@@ -207,7 +191,6 @@ int apply_authorize(struct apply_step *step, bool is_committed)
                                       .ctx = &check};
     /* Only the node itself proposes commands without a client ID, for example to expire a lease. */
     const uint32_t user = command->id.client_id == 0 ? MS_USER_SYSTEM : command->user;
-    struct ms_auth_decision decision;
     int rc;
 
     if (command->kind == MS_COMMAND_OP) {
@@ -217,6 +200,7 @@ int apply_authorize(struct apply_step *step, bool is_committed)
         }
     }
     MS_TRY_GOTO(out, ms_auth_decide(&apply->auth, user, &request, &decision));
+    apply->caller = decision.caller;
     rc = return_denied_key(step, decision.key);
 out:
     step->outcome.code = decision.code;

@@ -124,6 +124,7 @@ static enum ms_result_code rejection_code(struct apply *apply, const struct ms_c
  */
 static int check_command(struct apply_step *step, bool is_committed)
 {
+    step->apply->caller = (struct ms_auth_caller){.is_root = true};
     if (step->apply->auth.is_enabled) {
         MS_TRY(apply_authorize(step, is_committed));
     }

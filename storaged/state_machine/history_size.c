@@ -143,6 +143,16 @@ void history_size_add(struct history_size *history_size, uint64_t revision, uint
     history_size->bytes += bytes;
 }
 
+uint64_t history_size_after(const struct history_size *history_size, uint64_t revision)
+{
+    uint64_t bytes = history_size->open.revision > revision ? history_size->bytes : 0;
+
+    for (size_t i = 0; i < history_size->count && bytes > 0; i++) {
+        bytes -= history_size->buckets[i].revision <= revision ? history_size->buckets[i].bytes : 0;
+    }
+    return bytes;
+}
+
 void history_size_drop(struct history_size *history_size, uint64_t revision)
 {
     uint64_t before = history_size->bytes;

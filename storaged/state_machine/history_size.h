@@ -102,6 +102,9 @@ static inline uint64_t history_size_replaced_bytes(const struct history_size *hi
     return history_size->bytes + history_size->dropped_bytes;
 }
 
+/* Returns the size of the history after `revision`, rounded up to whole buckets. */
+uint64_t history_size_after(const struct history_size *history_size, uint64_t revision);
+
 /*
  * Stops counting the history at or below `revision`. Call this function after a history compaction.
  */

@@ -16,7 +16,7 @@ static enum ms_result_code admit_keys(const struct apply *apply, struct ms_impor
 {
     /* The history that a mirror writes names leases that have ended. */
     const enum apply_lease_source source =
-        import.mirror.action == MS_MIRROR_NONE ? APPLY_LEASE_NAMED : APPLY_LEASE_KEPT;
+        ms_mirror_is_for_standby(import.mirror.action) ? APPLY_LEASE_KEPT : APPLY_LEASE_NAMED;
     enum ms_result_code code = MS_RESULT_OK;
 
     for (uint32_t i = 0; i < import.key_count && code == MS_RESULT_OK; i++) {
@@ -43,6 +43,35 @@ static enum ms_result_code check_leases(const struct lease_table *leases, struct
     return count > LEASES_MAX ? MS_RESULT_TOO_MANY_LEASES : MS_RESULT_OK;
 }
 
+/* Keeps the batch of a tenant to that tenant's prefix and leases. */
+static enum ms_result_code check_tenant(const struct apply *apply, struct ms_import import)
+{
+    const struct ms_tenant *tenant =
+        ms_tenants_by_id(&apply->auth, (uint32_t)(import.mirror.epoch % MS_TENANT_SLOTS));
+
+    if (tenant == NULL || tenant->settings.state != MS_TENANT_IMPORTING ||
+        tenant->settings.first_revision != import.mirror.position.revision) {
+        return MS_RESULT_TENANT_NOT_FOUND;
+    }
+    for (uint32_t i = 0; i < import.key_count; i++) {
+        const struct ms_kv kv = ms_import_next_key(&import);
+
+        if (!ms_bytes_has_prefix(ms_bytes_of(kv.key, kv.key_bytes), tenant->prefix)) {
+            return MS_RESULT_TENANT_WRITES_OUTSIDE;
+        }
+    }
+    for (uint32_t i = 0; i < import.lease_count; i++) {
+        const struct ms_import_lease wanted = ms_import_next_lease(&import);
+        const struct lease *lease = lease_table_find(apply->lease_table, wanted.id);
+
+        if (wanted.owner != tenant->settings.id ||
+            (lease != NULL && lease->owner != wanted.owner)) {
+            return MS_RESULT_LEASE_EXISTS;
+        }
+    }
+    return MS_RESULT_OK;
+}
+
 int apply_import_estimate(struct apply_step *step, struct engine_batch_size *batch_size)
 {
     const struct ms_command *command = step->command;
@@ -60,8 +89,12 @@ int apply_import_estimate(struct apply_step *step, struct engine_batch_size *bat
     *batch_size = (struct engine_batch_size){
         .operations = 4 * (size_t)import.key_count + import.lease_count + REVISION_TIMES_OPERATIONS,
         .bytes = MIN(command->body_bytes, (size_t)import.key_count * MS_KEY_BYTES_MAX),
-        .touches_keys_once = import.mirror.action == MS_MIRROR_NONE || import.mirror.part > 0};
+        .touches_keys_once =
+            !ms_mirror_is_for_standby(import.mirror.action) || import.mirror.part > 0};
     MS_TRY(apply_standby_estimate(step, &import, batch_size));
+    if (step->outcome.code == MS_RESULT_OK && import.mirror.action == MS_MIRROR_TENANT) {
+        step->outcome.code = check_tenant(step->apply, import);
+    }
     if (step->outcome.code == MS_RESULT_OK) {
         step->outcome.code = admit_keys(step->apply, import);
     }
@@ -80,8 +113,8 @@ int apply_import(struct apply_step *step)
 
     /* cannot fail: apply_import_estimate() has validated the batch */
     (void)ms_import_decode(step->command->body, step->command->body_bytes, &import);
-    MS_TRY(import.mirror.action == MS_MIRROR_NONE ? apply_import_batch(step, &import)
-                                                  : apply_standby_action(step, &import));
+    MS_TRY(ms_mirror_is_for_standby(import.mirror.action) ? apply_standby_action(step, &import)
+                                                          : apply_import_batch(step, &import));
     if (step->meta->revision == old_revision || time_ms == 0) {
         return MS_OK;
     }

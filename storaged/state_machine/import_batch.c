@@ -60,7 +60,8 @@ static int import_lease(struct apply_step *step, const struct ms_import_lease *w
     const struct lease lease = {.node = {.id = wanted->id},
                                 .ttl_s = wanted->ttl_s,
                                 .remaining_s = wanted->hold_s > wanted->ttl_s ? wanted->hold_s : 0,
-                                .renewal_index = step->index};
+                                .renewal_index = step->index,
+                                .owner = (uint16_t)wanted->owner};
     bool has_keys = false;
 
     if (lease_table_find(leases, wanted->id) == NULL) {
@@ -78,8 +79,9 @@ static int import_lease(struct apply_step *step, const struct ms_import_lease *w
 static int import_keys(struct apply_step *step, struct ms_import import, uint32_t *sub)
 {
     for (uint32_t i = 0; i < import.key_count; i++) {
-        const struct ms_kv kv = ms_import_next_key(&import);
+        struct ms_kv kv = ms_import_next_key(&import);
 
+        kv.mod_revision = import.mirror.action == MS_MIRROR_TENANT ? 0 : kv.mod_revision;
         MS_TRY(import_key(step, &kv, sub));
     }
     return MS_OK;

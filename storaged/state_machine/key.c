@@ -45,6 +45,10 @@ int apply_change(struct apply_step *step, const struct engine_change *change,
         before.sub = old->sub;
     }
     live_size_change(&step->apply->live_size, change, old);
+    if (step->apply->auth.tenant_count > 0) {
+        tenant_usage_change(&step->apply->tenant_usage, &step->apply->auth, change, old,
+                            history_bytes);
+    }
     step->apply->running_sum += state_hash_change(change);
     replacing.old = old;
     MS_TRY(engine_change(engine, &replacing, step->err));
@@ -88,8 +92,13 @@ static int do_put(struct apply_step *step, const struct ms_kv *current)
                 .version = current == NULL ? 1 : current->version + 1,
             },
     };
+    struct apply_growth growth = {0};
 
+    apply_grow(&growth, &change.kv, current);
     step->outcome.code = apply_admit_put(step->apply, &change.kv, current, APPLY_LEASE_NAMED);
+    if (step->outcome.code == MS_RESULT_OK) {
+        step->outcome.code = apply_admit_growth(step->apply, &growth);
+    }
     if (step->outcome.code == MS_RESULT_OK) {
         MS_TRY(apply_change(step, &change, current));
         step->meta->revision = revision;

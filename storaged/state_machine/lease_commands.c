@@ -3,6 +3,7 @@
  */
 #include <xxhash.h>
 
+#include "storaged/state_machine/admission.h"
 #include "storaged/state_machine/private.h"
 
 raft_term apply_entry_term(const struct apply *apply)
@@ -48,8 +49,10 @@ int apply_lease_grant(struct apply_step *step)
 {
     const struct ms_lease_command *wanted = &step->command->lease;
     struct lease_table *leases = step->apply->lease_table;
-    struct lease lease = {
-        .node = {.id = wanted->lease}, .ttl_s = wanted->ttl_s, .renewal_index = step->index};
+    struct lease lease = {.node = {.id = wanted->lease},
+                          .ttl_s = wanted->ttl_s,
+                          .renewal_index = step->index,
+                          .owner = (uint16_t)step->apply->caller.tenant};
 
     if (wanted->ttl_s == 0 || wanted->ttl_s > MS_LEASE_TTL_MAX_S) {
         step->outcome.code = MS_RESULT_LEASE_TTL;
@@ -59,8 +62,10 @@ int apply_lease_grant(struct apply_step *step)
         step->outcome.code = MS_RESULT_LEASE_EXISTS;
         return MS_OK;
     }
-    if (lease_table_count(leases) >= LEASES_MAX) {
-        step->outcome.code = MS_RESULT_TOO_MANY_LEASES;
+    step->outcome.code = lease_table_count(leases) < LEASES_MAX
+                             ? apply_admit_growth(step->apply, &(struct apply_growth){.leases = 1})
+                             : MS_RESULT_TOO_MANY_LEASES;
+    if (step->outcome.code != MS_RESULT_OK) {
         return MS_OK;
     }
     if (lease.node.id == 0) {
@@ -75,7 +80,8 @@ int apply_grant_key_lease(struct apply_step *step, uint64_t ttl_s, uint64_t *id)
     const struct lease lease = {.node = {.id = choose_id(step)},
                                 .ttl_s = ttl_s,
                                 .renewal_index = step->index,
-                                .is_key_owned = true};
+                                .is_key_owned = true,
+                                .owner = (uint16_t)step->apply->caller.tenant};
 
     *id = lease.node.id;
     return lease_table_grant(step->apply->lease_table, step->apply->engine, &lease, step->err);
@@ -93,7 +99,7 @@ int apply_release_key_lease(struct apply_step *step, uint64_t id)
 int apply_lease_renew(struct apply_step *step)
 {
     uint64_t id = step->command->lease.lease;
-    const struct lease *lease = lease_table_find(step->apply->lease_table, id);
+    const struct lease *lease = apply_find_lease(step->apply, id);
 
     if (lease == NULL) {
         step->outcome.code = MS_RESULT_LEASE_NOT_FOUND;

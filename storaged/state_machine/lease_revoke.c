@@ -25,7 +25,7 @@ static bool add_key_to_estimate(void *ctx, const struct ms_kv *kv)
 int apply_revoke_estimate(struct apply_step *step, struct engine_batch_size *batch_size)
 {
     const struct ms_lease_command *command = &step->command->lease;
-    const struct lease *lease = lease_table_find(step->apply->lease_table, command->lease);
+    const struct lease *lease = apply_find_lease(step->apply, command->lease);
 
     *batch_size = (struct engine_batch_size){.operations = 1};
     if (lease == NULL) {

@@ -9,6 +9,7 @@
 #include "common/base/queue.h"
 #include "common/base/wire.h"
 #include "common/kv/command.h"
+#include "common/kv/tenant.h"
 
 #define LEASE_NAME_BYTES  9
 #define LEASE_VALUE_BYTES 32
@@ -16,6 +17,7 @@
 struct lease_table {
     struct ms_hash_table by_id;
     const struct lease_table_listener *listener;
+    uint32_t counts[MS_TENANT_SLOTS]; /* by owner */
 };
 
 int lease_table_create(struct lease_table **out)
@@ -54,6 +56,11 @@ void lease_table_set_listener(struct lease_table *lease_table,
 size_t lease_table_count(const struct lease_table *lease_table)
 {
     return lease_table->by_id.count;
+}
+
+size_t lease_table_count_owned(const struct lease_table *lease_table, uint32_t owner)
+{
+    return lease_table->counts[owner];
 }
 
 static struct lease *find(const struct lease_table *lease_table, uint64_t id)
@@ -106,7 +113,9 @@ static MS_WIRE_INLINE void wire_lease(struct ms_wire *wire, struct lease *lease)
 {
     ms_wire_constant(wire, LEASE_RECORD_FORMAT, 1);
     ms_wire_bool(wire, &lease->is_key_owned, 1);
-    ms_wire_constant(wire, 0, 6);
+    MS_WIRE_U16(wire, &lease->owner);
+    ms_wire_require(wire, lease->owner <= MS_TENANTS_MAX);
+    ms_wire_constant(wire, 0, 4);
     MS_WIRE_U64(wire, &lease->ttl_s);
     MS_WIRE_U64(wire, &lease->remaining_s);
     MS_WIRE_U64(wire, &lease->renewal_index);
@@ -207,6 +216,7 @@ static int load_record(void *ctx, const uint8_t *name, size_t name_bytes, const 
         free(lease);
         return ms_err_set(err, MS_ENOMEM, 0, "lease table: out of memory");
     }
+    lease_table->counts[lease->owner]++;
     return MS_OK;
 }
 
@@ -235,6 +245,7 @@ int lease_table_grant(struct lease_table *lease_table, struct engine *engine,
         free(copy);
         return ms_err_set(err, MS_ENOMEM, 0, "lease table: out of memory");
     }
+    lease_table->counts[copy->owner]++;
     return store(lease_table, engine, copy, err);
 }
 
@@ -259,6 +270,9 @@ int lease_table_replace(struct lease_table *lease_table, struct engine *engine,
     lease->remaining_s = wanted->remaining_s;
     lease->renewal_index = wanted->renewal_index;
     lease->is_key_owned = wanted->is_key_owned;
+    lease_table->counts[lease->owner]--;
+    lease->owner = wanted->owner;
+    lease_table->counts[lease->owner]++;
     return store(lease_table, engine, lease, err);
 }
 
@@ -280,6 +294,7 @@ int lease_table_revoke(struct lease_table *lease_table, struct engine *engine, u
 
     assert(lease != NULL);
     ms_hash_table_remove(&lease_table->by_id, &lease->node.link);
+    lease_table->counts[lease->owner]--;
     free(lease);
     if (lease_table->listener != NULL) {
         lease_table->listener->removed(lease_table->listener->ctx, id);

@@ -52,6 +52,7 @@ struct lease {
     raft_index renewal_index; /* log index of the grant or the last renewal */
     /* true if the lease belongs to a single key and ends with that key (MS_OP_OWN_LEASE) */
     bool is_key_owned;
+    uint16_t owner; /* the ID of the tenant whose user granted the lease, or 0 */
     /*
      * caches the last successful permission check for the lease's keys; neither stored nor
      * replicated
@@ -103,6 +104,9 @@ void lease_table_set_listener(struct lease_table *lease_table,
 
 /* Returns the number of leases. */
 size_t lease_table_count(const struct lease_table *lease_table);
+
+/* Returns the number of leases of the tenant with this ID. */
+size_t lease_table_count_owned(const struct lease_table *lease_table, uint32_t owner);
 
 /*
  * Returns the lease with the given id, or NULL if none exists. The pointer is valid until the lease

@@ -181,6 +181,24 @@ static int prepare_put(const struct apply_view *view, const struct ms_op *op,
                : MS_OK;
 }
 
+/* Counts the end of a key's own lease, which a change of that key causes. */
+static void count_released(struct apply *apply, uint64_t id)
+{
+    const struct lease *lease = id != 0 ? lease_table_find(apply->lease_table, id) : NULL;
+
+    apply->plan.growth.leases -=
+        lease != NULL && lease->is_key_owned && lease->owner == apply->caller.tenant;
+}
+
+static void count_put(struct apply *apply, const struct apply_effect *effect)
+{
+    apply_grow(&apply->plan.growth, &effect->kv, effect->existed ? &effect->old : NULL);
+    apply->plan.growth.leases += (effect->op->flags & MS_OP_OWN_LEASE) != 0;
+    if (effect->old.lease != effect->kv.lease) {
+        count_released(apply, effect->old.lease);
+    }
+}
+
 /* Adds a prepared put to the plan, which is the list of changes that the operation will make. */
 static int add_put(const struct apply_view *view, struct apply_effect *effect)
 {
@@ -196,6 +214,9 @@ static int add_put(const struct apply_view *view, struct apply_effect *effect)
          * of a pointer; see put_kv() in view.c
          */
         effect->kv.value = (const uint8_t *)(uintptr_t)offset;
+    }
+    if (view->apply->caller.tenant != 0) {
+        count_put(view->apply, effect);
     }
     plan->effect_count++;
     plan->batch_size.operations += 2;
@@ -237,6 +258,7 @@ static int plan_put(const struct apply_view *view, const struct ms_op *op)
 struct delete_scan {
     const struct apply_view *view;
     bool returns_kvs;
+    bool makes_space; /* true if it counts for the quota of other operations in the transaction */
     size_t keys;
     size_t bytes;
     int rc;
@@ -248,6 +270,11 @@ static bool on_delete(void *ctx, const struct ms_kv *kv)
 
     delete_scan->keys++;
     delete_scan->bytes += kv->key_bytes;
+    if (delete_scan->makes_space) {
+        delete_scan->view->apply->plan.growth.bytes -= (int64_t)tenant_usage_bytes_of(kv);
+        delete_scan->view->apply->plan.growth.keys--;
+        count_released(delete_scan->view->apply, kv->lease);
+    }
     if (delete_scan->returns_kvs) {
         delete_scan->rc =
             check_write(delete_scan->view, ms_result_kv(&delete_scan->view->apply->bodies, kv));
@@ -262,8 +289,9 @@ static int find_deleted(const struct apply_view *view, const struct ms_op *op,
     int rc;
 
     if (!ms_key_range_is_single(&op->range)) {
-        MS_TRY(
-            apply_view_scan(view, &op->range, !delete_scan->returns_kvs, on_delete, delete_scan));
+        MS_TRY(apply_view_scan(view, &op->range,
+                               !delete_scan->returns_kvs && !delete_scan->makes_space, on_delete,
+                               delete_scan));
         return delete_scan->rc;
     }
     rc = apply_view_find(view, op->range.key, op->range.key_bytes, delete_scan->returns_kvs, &kv);
@@ -281,8 +309,11 @@ static int plan_delete(const struct apply_view *view, const struct ms_op *op)
 {
     struct apply_plan *plan = &view->apply->plan;
     struct ms_result_writer *bodies = &view->apply->bodies;
-    struct delete_scan delete_scan = {
-        .view = view, .returns_kvs = (op->flags & MS_OP_PREV_KV) != 0, .rc = MS_OK};
+    struct delete_scan delete_scan = {.view = view,
+                                      .returns_kvs = (op->flags & MS_OP_PREV_KV) != 0,
+                                      .makes_space = view->apply->caller.tenant != 0 &&
+                                                     view->apply->tree.op_count > 1,
+                                      .rc = MS_OK};
     struct apply_effect effect = {.op = op};
     size_t at = 0;
 
@@ -377,6 +408,7 @@ static void reset(struct apply_plan *plan)
     plan->effect_count = 0;
     plan->index.count = 0;
     plan->batch_size = (struct engine_batch_size){0};
+    plan->growth = (struct apply_growth){0};
     plan->kept_values.used = 0;
     plan->kept_values.limit = MS_RESULT_BODY_MAX;
     plan->scans = 0;
@@ -398,6 +430,8 @@ int apply_plan_op(const struct apply_view *view)
     MS_TRY_GOTO(fail, evaluate_compares(view, root));
     MS_TRY_GOTO(fail, plan_op(view, root, &decided));
     assert(decided == plan->taken_count);
+    plan->code = view->is_replay ? MS_RESULT_OK : apply_admit_growth(apply, &plan->growth);
+    MS_TRY_GOTO(fail, plan->code == MS_RESULT_OK ? MS_OK : APPLY_REJECTED);
     for (size_t i = 0; i < plan->effect_count; i++) {
         struct apply_effect *effect = &plan->effects[i];
 

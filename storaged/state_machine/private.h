@@ -14,8 +14,10 @@
 
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/param.h>
 
-#include "common/auth/state.h"
+#include "common/auth/decide.h"
+#include "common/auth/tenants.h"
 #include "common/kv/command.h"
 #include "common/kv/import.h"
 #include "common/kv/op.h"
@@ -29,6 +31,7 @@
 #include "storaged/state_machine/revision_times.h"
 #include "storaged/state_machine/sessions.h"
 #include "storaged/state_machine/state_check.h"
+#include "storaged/state_machine/tenant_usage.h"
 #include "storaged/state_machine/timeline.h"
 
 struct apply_pending_conf {
@@ -78,6 +81,14 @@ struct apply_effect_index {
     struct apply_effect_list ranges;
 };
 
+/* How a command would change what its caller's tenant uses. */
+struct apply_growth {
+    int64_t bytes;
+    int64_t keys;
+    int64_t leases;
+    bool has_new_key;
+};
+
 /* The changes and the result code of an operation, computed without modifying the store. */
 struct apply_plan {
     /*
@@ -89,6 +100,7 @@ struct apply_plan {
     struct apply_effect effects[MS_TXN_TREE_MAX + 1];
     struct apply_effect_index index;
     struct engine_batch_size batch_size; /* total size of the planned changes */
+    struct apply_growth growth;          /* valid only if the caller has a tenant */
     /*
      * Copies of the existing values of keys that are put with MS_OP_IGNORE_VALUE. Once all changes
      * are computed, those puts point into this buffer.
@@ -119,6 +131,7 @@ struct apply {
     struct live_size live_size;
     struct apply_alarms alarms;
     struct ms_auth auth;
+    struct ms_auth_caller caller; /* of the current command */
     struct ms_standby standby;
     struct state_check check;
     /*
@@ -133,7 +146,7 @@ struct apply {
      */
     void (*on_check)(void *ctx);
     void *on_check_ctx;
-    struct ms_storaged_status *status; /* see apply_publish_standby(); may be NULL */
+    struct ms_storaged_status *status; /* see apply_publish(); may be NULL */
     struct ms_running_hash running_hash;
     uint64_t running_sum; /* the running hash, including the entry being applied */
     struct apply_counters counters;
@@ -160,6 +173,7 @@ struct apply {
     struct ms_result_writer stored_body; /* encoded result that apply_next_result() last returned */
     uint64_t keys_visited; /* live and deleted keys scanned by the current apply_entries() call */
     uint8_t *keys;         /* scratch buffer of APPLY_KEYS_BYTES for keys to delete */
+    struct tenant_usage tenant_usage;
 };
 
 /* Size of the buffer in which a scan collects keys before deleting them. */
@@ -192,13 +206,24 @@ struct apply_estimate {
     struct engine_batch_size batch_size;
 };
 
+/* Returns the lease with this id, or NULL if it does not exist for the current command's caller. */
+static inline const struct lease *apply_find_lease(const struct apply *apply, uint64_t id)
+{
+    const struct lease *lease = lease_table_find(apply->lease_table, id);
+
+    return lease != NULL && ms_auth_sees_lease(apply->caller, lease->owner) ? lease : NULL;
+}
+
 /* ---- apply.c ---- */
 
 /* Opens an engine batch. Returns the errors of engine_begin(). */
 static inline int apply_begin(struct apply *apply, const struct engine_batch_size *size,
                               struct ms_err *err)
 {
-    MS_TRY(engine_begin(apply->engine, size, err));
+    struct engine_batch_size total = *size;
+
+    total.operations += MIN(size->operations, apply->auth.tenant_count); /* for tenant_usage */
+    MS_TRY(engine_begin(apply->engine, &total, err));
     apply->is_batch_open = true;
     return MS_OK;
 }
@@ -472,17 +497,8 @@ int apply_alarm_command(struct apply_step *step);
 /* Loads the users and roles from the engine. Returns MS_ECORRUPT, MS_ENOMEM or an engine error. */
 int apply_auth_load(struct apply *apply, struct ms_err *err);
 
-/* Sets *batch_size to the size of the engine batch that apply_auth_command() needs. */
-int apply_auth_estimate(struct apply_step *step, struct engine_batch_size *batch_size);
-
-/*
- * Applies a change to the users or roles in the open engine batch, and sets the result code in
- * `step`.
- */
-int apply_auth_change(struct apply_step *step, const struct ms_auth_change *change);
-
-/* Applies MS_COMMAND_AUTH in the open engine batch. */
-int apply_auth_command(struct apply_step *step);
+/* Like apply_auth_change(), but leaves the usage of tenants to the caller. */
+int apply_auth_store(struct apply_step *step, const struct ms_auth_change *change);
 
 /*
  * Decides whether the command's user may execute it, and sets the result code in `step`.
@@ -499,6 +515,26 @@ int apply_authorize(struct apply_step *step, bool is_committed);
  * cache is cleared unless the same user sent the command.
  */
 void apply_auth_on_attach(const struct apply_step *step, uint64_t id);
+
+/* ---- auth_commands.c ---- */
+
+/* Sets *batch_size to the size of the engine batch that apply_auth_command() needs. */
+int apply_auth_estimate(struct apply_step *step, struct engine_batch_size *batch_size);
+
+/*
+ * Applies a change to the users or roles in the open engine batch, which must have no changes of
+ * keys, and sets the result code in `step`.
+ */
+int apply_auth_change(struct apply_step *step, const struct ms_auth_change *change);
+
+/* Applies MS_COMMAND_AUTH in the open engine batch. */
+int apply_auth_command(struct apply_step *step);
+
+/* Sets *batch_size to the size of the engine batch that apply_tenant_command() needs. */
+int apply_tenant_estimate(struct apply_step *step, struct engine_batch_size *batch_size);
+
+/* Applies MS_COMMAND_TENANT in the open engine batch. */
+int apply_tenant_command(struct apply_step *step);
 
 /* ---- state_check.c ---- */
 

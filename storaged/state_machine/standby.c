@@ -91,6 +91,7 @@ static enum ms_result_code check_action(const struct apply_step *step,
 
     switch (mirror->action) {
     case MS_MIRROR_NONE:
+    case MS_MIRROR_TENANT:
         return is_active ? MS_RESULT_STANDBY : MS_RESULT_OK;
     case MS_MIRROR_READ:
         return MS_RESULT_OK;
@@ -130,7 +131,7 @@ int apply_standby_estimate(struct apply_step *step, const struct ms_import *impo
     const uint64_t staged_bytes = mirror->part > 0 ? standby->staged_bytes : 0;
 
     step->outcome.code = check_action(step, mirror);
-    if (step->outcome.code != MS_RESULT_OK || mirror->action == MS_MIRROR_NONE) {
+    if (step->outcome.code != MS_RESULT_OK || !ms_mirror_is_for_standby(mirror->action)) {
         return MS_OK;
     }
     if (reuses_a_revision(step, *import)) {
@@ -145,7 +146,8 @@ int apply_standby_estimate(struct apply_step *step, const struct ms_import *impo
     batch_size->operations += 1 + (size_t)standby->staged_parts;
     batch_size->bytes += MS_STANDBY_BYTES_MAX;
     if (mirror->action == MS_MIRROR_AUTH) {
-        batch_size->operations += ms_auth_count_affected(&step->apply->auth, &mirror->auth_change);
+        batch_size->operations +=
+            1 + ms_auth_count_affected(&step->apply->auth, &mirror->auth_change);
         batch_size->bytes += MS_AUTH_HEADER_BYTES;
     }
     if (mirror->action == MS_MIRROR_WRITE && mirror->part > 0) {
@@ -287,6 +289,7 @@ static int run_action(struct apply_step *step, const struct ms_import *import)
         promote(step, import);
         break;
     case MS_MIRROR_NONE:
+    case MS_MIRROR_TENANT:
     case MS_MIRROR_READ:
         break;
     }

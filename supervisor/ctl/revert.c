@@ -16,6 +16,7 @@
 #include "supervisor/ctl/cli/target_time.h"
 #include "supervisor/ctl/keys/revert_apply.h"
 #include "supervisor/ctl/offline/past_keys.h"
+#include "supervisor/ctl/tenants/tenant.h"
 
 #define KUBERNETES_PREFIX "/registry/"
 #define NO_PATTERN_HINT   "; only undelete takes patterns"
@@ -529,4 +530,25 @@ int ctl_revert(struct command_context *ctx, struct ms_err *err)
 int ctl_undelete(struct command_context *ctx, struct ms_err *err)
 {
     return run(ctx, REVERT_DELETIONS, err);
+}
+
+int ctl_tenant_restore(struct command_context *ctx, struct ms_err *err)
+{
+    const struct arguments *given = ctx->arguments;
+    struct arguments arguments = *given;
+    char prefix[MS_TENANT_PREFIX_BYTES_MAX + 1] = {0};
+    char *const operands[] = {prefix, NULL};
+    const struct v3_tenant *tenant;
+    int rc;
+
+    MS_TRY(tenant_find(&ctx->client, arguments_operand(given, 0), &tenant, err));
+    memcpy(prefix, tenant->prefix.data, tenant->prefix.len_bytes);
+    if (strlen(prefix) != tenant->prefix.len_bytes) {
+        return ms_err_set(err, MS_EINVAL, 0, "cannot revert a prefix that contains a zero byte");
+    }
+    arguments.operands = operands;
+    ctx->arguments = &arguments;
+    rc = ctl_revert(ctx, err);
+    ctx->arguments = given;
+    return rc;
 }

@@ -15,4 +15,7 @@ data_command_fn ctl_revert;
 /* Runs `undelete`: like `revert`, for the keys that match a pattern and have been deleted. */
 data_command_fn ctl_undelete;
 
+/* Runs `tenant restore`: `revert` for the prefix of a tenant. */
+data_command_fn ctl_tenant_restore;
+
 #endif

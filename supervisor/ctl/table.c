@@ -11,6 +11,7 @@
 #include "supervisor/ctl/offline/commands.h"
 #include "supervisor/ctl/replace.h"
 #include "supervisor/ctl/revert.h"
+#include "supervisor/ctl/tenants/commands.h"
 #include "supervisor/ctl/usage.h"
 
 #define ANY                ARGUMENTS_MAX
@@ -18,8 +19,9 @@
 #define LOCK_OPTIONS       (OPTIONS_DATA | OPTION(TTL) | OPTION(WAIT))
 #define PASSWORD_OPTIONS   (OPTIONS_DATA | OPTION(NEW_PASSWORD) | OPTION(INTERACTIVE))
 #define PERMISSION_OPTIONS (OPTIONS_DATA | OPTION(PREFIX) | OPTION(OPEN_ENDED))
-#define PREVIEW_OPTIONS    (OPTIONS_DATA | OPTION(FORCE) | OPTION(DRY_RUN) | OPTION(CONFIRM))
-#define PREFIX_OPTIONS     (PREVIEW_OPTIONS | OPTION(EXACT) | OPTION(SKIP_CHANGED))
+#define QUOTA_OPTIONS   (OPTIONS_DATA | OPTION(QUOTA) | OPTION(QUOTA_KEYS) | OPTION(QUOTA_LEASES))
+#define PREVIEW_OPTIONS (OPTIONS_DATA | OPTION(FORCE) | OPTION(DRY_RUN) | OPTION(CONFIRM))
+#define PREFIX_OPTIONS  (PREVIEW_OPTIONS | OPTION(EXACT) | OPTION(SKIP_CHANGED))
 #define PAST_OPTIONS \
     (OPTIONS_POINT | OPTION(NAMESPACE) | OPTION(FROM_BACKUP) | OPTION(BACKUP_KEY_FILE))
 
@@ -272,6 +274,59 @@ const struct ctl_command ctl_commands[] = {
      "remove a permission from a role",
      "Specify the keys exactly as they were granted.\n",
      .run_data = ctl_role_revoke_permission},
+    {{"tenant", "add", 1, 1, "tenant add NAME",
+      .options = QUOTA_OPTIONS | OPTION(TENANT_PREFIX) | OPTION(TENANT_USER)},
+     "create a role that owns a prefix and has quotas",
+     "The role may exist already, and the prefix may have keys. A new user has no\n"
+     "password, so it needs a certificate or \"user passwd\". --user is your own login.\n"
+     "  metastorectl tenant add blue --tenant-user blue --quota 1GiB\n",
+     .run_data = ctl_tenant_add},
+    {{"tenant", "set", 1, 1, "tenant set NAME", .options = QUOTA_OPTIONS | OPTION(TENANT_USER)},
+     "change a tenant's quotas, or add a user",
+     .run_data = ctl_tenant_set},
+    {{"tenant", "defaults", 0, 0, "tenant defaults",
+      .options = QUOTA_OPTIONS | OPTION(AUTO) | OPTION(NO_AUTO)},
+     "show or change the settings for new tenants",
+     "With --auto, a role becomes a tenant if its first permission is readwrite on a\n"
+     "free prefix that ends in a slash. That is how Kamaji sets up a control plane.\n",
+     .run_data = ctl_tenant_defaults},
+    {{"tenant", "list", 0, 1, "tenant list [NAME]", .options = OPTIONS_DATA},
+     "show the tenants' sizes, quotas and load",
+     "The load is the sum over all members, each since it started. DELAYED is the time\n"
+     "that requests have waited for their turn. A tenant's user sees only that tenant.\n",
+     .run_data = ctl_tenant_list},
+    {{"tenant", "suspend", 1, 1, "tenant suspend NAME", .options = OPTIONS_DATA},
+     "reject all requests of a tenant's users",
+     "Its clients get the status Unavailable, and cannot renew their leases.\n",
+     .run_data = ctl_tenant_suspend},
+    {{"tenant", "resume", 1, 1, "tenant resume NAME", .options = OPTIONS_DATA},
+     "serve a suspended tenant again",
+     .run_data = ctl_tenant_resume},
+    {{"tenant", "restore", 1, 1, "tenant restore NAME",
+      .options = PREVIEW_OPTIONS | OPTION(SKIP_CHANGED) | OPTIONS_POINT | OPTION(FROM_BACKUP) |
+                 OPTION(BACKUP_KEY_FILE)},
+     "restore a tenant to an earlier revision or time",
+     "Runs revert on the tenant's prefix. Its clients keep running, and their watches\n"
+     "see the changes. See \"revert --help\".\n"
+     "  metastorectl tenant restore blue --to-time 10:04Z\n",
+     .run_data = ctl_tenant_restore},
+    {{"tenant", "export", 1, 1, "tenant export NAME", .options = OPTIONS_DATA | OPTION(SUSPEND)},
+     "print a tenant with its users, keys and leases",
+     "The output contains password hashes. Without --suspend, it lacks later writes.\n"
+     "  metastorectl tenant export blue --suspend |\n"
+     "      metastorectl -e other:9121 tenant import\n",
+     .run_data = ctl_tenant_export},
+    {{"tenant", "import", 0, 1, "tenant import [FILE]", .options = OPTIONS_DATA},
+     "create a tenant from an export",
+     "The prefix must have no keys. The revision rises above that of the source, and\n"
+     "the tenant's watches from older revisions fail as compacted. Other tenants keep\n"
+     "their history. If the import is interrupted, run it again.\n",
+     .run_data = ctl_tenant_import},
+    {{"tenant", "remove", 1, 1, "tenant remove NAME",
+      .options = OPTIONS_DATA | OPTION(DELETE_KEYS)},
+     "delete a tenant's role and revoke its leases",
+     "Its users stay, without access. So do its keys that have no lease.\n",
+     .run_data = ctl_tenant_remove},
     {{"auth", "enable", 0, 0, "auth enable", .options = OPTIONS_DATA},
      "require all clients to authenticate",
      "The user root must exist. It is granted the role root if necessary.\n"

@@ -64,7 +64,7 @@ RPCS = [
     ("quorum", "LEASE_REVOKE", NO_LEASE),
     ("quorum", "PROCLAIM RESIGN", LEADER),
     ("quorum", "MEMBER_LIST", {"linearizable": (1, True)}),
-    ("quorum", "MEMBER_ADD MEMBER_REMOVE MEMBER_UPDATE MEMBER_PROMOTE CHANGE_MEMBER DISK_USAGE "
+    ("quorum", "MEMBER_ADD MEMBER_REMOVE MEMBER_UPDATE MEMBER_PROMOTE CHANGE_MEMBER DISK_USAGE TENANTS "
                "AUTH_ENABLE AUTH_DISABLE AUTH_STATUS USER_LIST ROLE_LIST", {}),
     ("quorum", "USER_GET USER_DELETE", NOBODY),
     ("quorum", "USER_CHANGE_PASSWORD", NOBODY | {"password": (2, "secret")}),
@@ -76,7 +76,7 @@ RPCS = [
     ("quorum", "ROLE_GRANT_PERMISSION", NOBODY | {"perm": (2, {"key": (2, b"k")})}),
     ("quorum", "ROLE_REVOKE_PERMISSION", NO_ROLE | {"key": (2, b"k")}),
     # A valid request would change the state under test. The handler's error shows that the gate was open.
-    ("invalid", "MOVE_LEADER DOWNGRADE MIRROR PROMOTE_STANDBY DEMOTE_CLUSTER", {}),
+    ("invalid", "MOVE_LEADER DOWNGRADE MIRROR PROMOTE_STANDBY DEMOTE_CLUSTER IMPORT_TENANT CHANGE_TENANT", {}),
     ("watch", "WATCH", WATCH),
     ("leader_watch", "WATCH", WATCH),
     ("session", "LEASE_KEEP_ALIVE", NO_LEASE),

@@ -12,6 +12,7 @@
 #include "common/config/options.h"
 #include "common/status/metrics.h"
 #include "common/status/metrics_render.h"
+#include "common/status/tenant_metrics.h"
 #include "supervisor/etcd/flags.h"
 
 static int print_options(void)
@@ -69,6 +70,9 @@ static int print_metrics(void)
     ms_metrics_count_blocked_call(page, MS_ROLE_APID, 0);
     len_bytes = ms_metrics_render(ms_metrics_slot(page, MS_ROLE_APID, 0), text, sizeof(text));
     ms_metrics_page_unmap(page);
+#define PRINT_METRIC(name, type, value, help) \
+    (void)printf("# HELP %s %s\n# TYPE %s %s\n%s{tenant=\"a\"} 0\n", name, help, name, type, name);
+    MS_TENANT_METRIC_CATALOG(PRINT_METRIC)
     return len_bytes >= sizeof(text) || fputs(text, stdout) == EOF;
 }
 

@@ -6,6 +6,7 @@
 #include "apid/auth/credentials.h"
 #include "apid/auth/token.h"
 #include "common/auth/decide.h"
+#include "common/auth/tenants.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -73,6 +74,23 @@ static void check_state(struct ms_auth *auth)
     }
 }
 
+/* A request that can be planned must be accepted in full. */
+static void fuzz_tenant(struct ms_auth *auth, struct ms_bytes encoded, uint64_t index,
+                        const struct ms_auth_records *records)
+{
+    struct ms_tenant_request request;
+    struct ms_tenant_plan plan;
+    enum ms_result_code code;
+
+    if (ms_tenant_request_decode(encoded, &request) &&
+        ms_tenants_plan(auth, &request, index, &plan) == MS_RESULT_OK) {
+        for (size_t i = 0; i < plan.count; i++) {
+            require(ms_auth_apply(auth, &plan.changes[i], index, records, &code) == MS_OK &&
+                    code == MS_RESULT_OK);
+        }
+    }
+}
+
 /* Treats the input as a sequence of changes, each preceded by a length byte. */
 static void fuzz_changes(const uint8_t *data, size_t size)
 {
@@ -88,6 +106,8 @@ static void fuzz_changes(const uint8_t *data, size_t size)
 
         if (ms_auth_change_decode(data + at + 1, data[at], &change) == MS_OK) {
             require(ms_auth_apply(&auth, &change, at + 1, &records, &code) == MS_OK);
+        } else {
+            fuzz_tenant(&auth, ms_bytes_of(data + at + 1, data[at]), at + 1, &records);
         }
     }
     check_state(&auth);

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/kv/tenant.h"
 #include "supervisor/ctl/client/buffer.h"
 #include "supervisor/ctl/client/message.h"
 #include "supervisor/ctl/client/record.h"
@@ -13,6 +14,7 @@
 #include "supervisor/ctl/keys/quote.h"
 #include "supervisor/ctl/keys/selection.h"
 #include "supervisor/ctl/keys/txn_parser.h"
+#include "supervisor/ctl/tenants/file.h"
 
 #define LINE_BYTES_MAX 2048
 #define CHUNK_BYTES    7
@@ -146,6 +148,21 @@ static void select_key(struct ms_bytes input)
     free(text);
 }
 
+static void read_tenant(struct ms_bytes input)
+{
+    struct tenant_file file = {0};
+    struct ms_err err;
+    int rc = MS_OK;
+
+    while (rc == MS_OK && input.len_bytes > 0) {
+        rc = tenant_file_add_line(&file, ms_bytes_split(&input, '\n'), &err);
+    }
+    if (rc == MS_OK && tenant_file_finish(&file, &err) == MS_OK) {
+        assert(ms_tenant_prefix_is_valid(file.tenant->prefix));
+    }
+    tenant_file_fini(&file);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const struct ms_bytes input = {data, size};
@@ -154,6 +171,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     read_response(input);
     read_in_chunks(input);
     read_metrics(input);
+    read_tenant(input);
     select_key(input);
     round_trip_quoting(input);
     round_trip_export(input);

@@ -44,7 +44,7 @@ common/status common/ipc
 supervisor/worker supervisor/datadir supervisor/audit supervisor/events supervisor/admin supervisor/fetch
 supervisor/backup supervisor/etcd supervisor/start supervisor/listen supervisor/node
 supervisor/ctl/cli supervisor/ctl/client supervisor/ctl/admin supervisor/ctl/keys supervisor/ctl/offline supervisor/ctl/auth
-supervisor/ctl/copy supervisor/ctl/backup supervisor/ctl supervisor/main
+supervisor/ctl/copy supervisor/ctl/tenants supervisor/ctl/backup supervisor/ctl supervisor/main
 raftd/core raftd/conf raftd/peer raftd/storage raftd/snapshot raftd/member raftd/api
 raftd/reports raftd/leader raftd/join raftd/node raftd
 storaged/disk storaged/librocksdb storaged/engine storaged/engine/memory storaged/engine/rocks storaged/log storaged/log/wal storaged/log/rocks

@@ -125,7 +125,8 @@ static void on_admitted(void *ctx, const struct store_result *result)
     }
     if (result->status != STORE_OK) {
         rpc_reject(rpc, v3_error_of_store(result->status));
-    } else if (rpc->denial != V3_ERROR_NONE && watch_creation(rpc) == NULL) {
+    } else if (rpc->denial != V3_ERROR_NONE &&
+               (watch_creation(rpc) == NULL || rpc->denial == V3_ERROR_TENANT_SUSPENDED)) {
         rpc_reject(rpc, rpc->denial);
     } else {
         run_handler(rpc);

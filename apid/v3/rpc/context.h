@@ -105,6 +105,11 @@ struct v3 {
      * Indexed by a hash of the key.
      */
     uint64_t granted[V3_GRANTED_SLOTS];
+    /* Each tenant's part of the fields of the same names. */
+    struct {
+        size_t held_bytes;
+        size_t size_scans;
+    } tenants[MS_TENANT_SLOTS];
 };
 
 #endif

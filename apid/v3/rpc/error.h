@@ -56,6 +56,25 @@ enum v3_code {
       "etcdserver: the cluster is a read-only standby; send writes to the primary cluster") \
     X(SEEDING, UNAVAILABLE, "etcdserver: " GATE_SEEDING_TEXT) \
     X(SUPERSEDED, UNAVAILABLE, "etcdserver: " MS_OUTAGE_SUPERSEDED_TEXT) \
+    X(TENANT_SUSPENDED, UNAVAILABLE, "etcdserver: the tenant is suspended") \
+    X(NO_TENANT, FAILED_PRECONDITION, "etcdserver: tenant not found") \
+    X(TENANT_EXISTS, FAILED_PRECONDITION, "etcdserver: tenant already exists") \
+    X(TENANT_OVERLAP, FAILED_PRECONDITION, \
+      "etcdserver: the prefix overlaps that of another tenant") \
+    X(TENANT_USER_HAS_ROLE, FAILED_PRECONDITION, \
+      "etcdserver: a tenant's user cannot have another role, except root") \
+    X(TENANT_WRITES_OUTSIDE, FAILED_PRECONDITION, \
+      "etcdserver: a tenant's role cannot have write access outside its prefix") \
+    X(TENANT_QUOTA_TOO_LOW, FAILED_PRECONDITION, \
+      "etcdserver: the quota is below what the tenant already uses") \
+    X(TENANT_NEEDS_AUTH, FAILED_PRECONDITION, \
+      "etcdserver: tenants need authentication to be enabled") \
+    X(TENANT_HAS_KEYS, FAILED_PRECONDITION, \
+      "etcdserver: a tenant cannot be imported to a prefix that has keys") \
+    X(TOO_MANY_TENANTS, FAILED_PRECONDITION, "etcdserver: a cluster can have at most 1023 tenants") \
+    X(BAD_TENANT, INVALID_ARGUMENT, \
+      "etcdserver: invalid tenant; it needs a name other than root, and a prefix of up to 256 " \
+      "bytes that does not cover compact_rev_key") \
     X(FENCED, FAILED_PRECONDITION, "etcdserver: the mirror is fenced") \
     X(INCONSISTENT, FAILED_PRECONDITION, "etcdserver: the standby is inconsistent") \
     X(NO_LEASE, NOT_FOUND, "etcdserver: requested lease not found")                                \

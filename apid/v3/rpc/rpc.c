@@ -5,6 +5,7 @@
 
 #include "apid/v3/rpc/request_keys.h"
 #include "common/base/clock.h"
+#include "common/base/share.h"
 #include "common/read/read_txn.h"
 #include "common/v3/extensions.h"
 
@@ -38,6 +39,7 @@ struct rpc_frame *rpc_frame_of(const struct rpc *rpc)
 static void release_memory(struct rpc *rpc)
 {
     rpc->v3->held_bytes -= rpc->held_bytes;
+    rpc->v3->tenants[rpc->held_for].held_bytes -= rpc->held_bytes;
     rpc->held_bytes = 0;
     if (rpc->v3->exempt_call == rpc) {
         rpc->v3->exempt_call = NULL;
@@ -53,8 +55,12 @@ bool rpc_hold_memory(struct rpc *rpc)
         return true;
     }
     release_memory(rpc);
+    rpc->held_for = store_tenant_id(v3->store, rpc->user);
     /* Calls that collect results leave a quarter to those that hold only their request. */
-    if (v3->held_bytes + size_bytes <= v3->responses_max / 4 * (rpc->next != NULL ? 3 : 4)) {
+    if (ms_share_allows(rpc->held_for != 0 ? v3->tenants[rpc->held_for].held_bytes : 0,
+                        v3->held_bytes + size_bytes,
+                        v3->responses_max / 4 * (rpc->next != NULL ? 3 : 4))) {
+        v3->tenants[rpc->held_for].held_bytes += size_bytes;
         v3->held_bytes += size_bytes;
         rpc->held_bytes = size_bytes;
         return true;
@@ -197,6 +203,8 @@ uint64_t rpc_count_end(const struct rpc *rpc, enum v3_code code)
         rpc->opened.ns == 0 ? 0 : ms_clock_elapsed_ns(rpc->opened, ms_clock_now());
 
     ms_metrics_rpc_handled(rpc->v3->metrics, rpc->reply.call->id, code, duration_ns);
+    store_count_request(rpc->v3->store, rpc->user,
+                        rpc_is_long_lived(rpc->reply.call) ? 0 : duration_ns);
     if (slow_log_is_slow(rpc->v3->slow_log, duration_ns) && !rpc_is_long_lived(rpc->reply.call)) {
         report_slow(rpc, code, duration_ns);
     }

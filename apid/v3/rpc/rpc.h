@@ -102,6 +102,7 @@ struct rpc {
     size_t message_bytes; /* Size of the current request and of its unary response. */
     size_t charged_bytes; /* What the current request has passed to http_add_decoded_bytes(). */
     size_t held_bytes;    /* The call's part of v3->held_bytes. */
+    uint32_t held_for;    /* The ID of the tenant that held_bytes count for, or 0. */
     struct ms_queue_node stream; /* Node in v3->streams, the queue of long-lived calls. */
     /* Node in v3->decompress_waiters, the queue of RPCs that wait to decompress a request. */
     struct ms_queue_node decompress_wait;

@@ -108,6 +108,7 @@ static void hide_prefix(const struct rpc *rpc, bool is_behind,
 static void hide_sources(const struct rpc *rpc, struct ms_node_status *node)
 {
     const bool is_behind = node->outage != MS_OUTAGE_NONE;
+    const struct ms_tenant *own = store_tenant(rpc->v3->store, rpc->user);
     struct ms_raft_status *raft = &node->raft;
 
     if (!is_behind && is_root(rpc)) {
@@ -120,6 +121,9 @@ static void hide_sources(const struct rpc *rpc, struct ms_node_status *node)
         hide_prefix(rpc, is_behind, source->prefix);
     }
     hide_prefix(rpc, is_behind, node->early_compaction_prefix);
+    if (is_behind || own == NULL || !ms_bytes_equal_text(own->name, node->delayed_tenant)) {
+        node->delayed_tenant[0] = '\0';
+    }
 }
 
 void v3_admin_cluster_status(struct rpc *rpc)

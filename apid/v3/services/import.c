@@ -5,6 +5,8 @@
  */
 #include "common/kv/import.h"
 
+#include <sys/param.h>
+
 #include "apid/v3/services/services.h"
 #include "common/auth/password.h"
 #include "common/base/clock.h"
@@ -17,6 +19,9 @@ static enum v3_call_id call_of(uint32_t action)
 {
     if (ms_mirror_is_promotion(action)) {
         return V3_CALL_PROMOTE_STANDBY;
+    }
+    if (action == MS_MIRROR_TENANT) {
+        return V3_CALL_IMPORT_TENANT;
     }
     return action == MS_MIRROR_DEMOTE ? V3_CALL_DEMOTE_CLUSTER : V3_CALL_MIRROR;
 }
@@ -107,7 +112,9 @@ static void encode(const struct rpc *rpc, const struct ms_import *header, uint8_
             &(struct ms_import_lease){.id = (uint64_t)lease->id,
                                       .ttl_s =
                                           ms_lease_ttl(lease->ttl, rpc->v3->election_timeout_ms),
-                                      .action = (uint32_t)lease->action},
+                                      .hold_s = lease->hold_seconds,
+                                      .action = MIN((uint32_t)lease->action, UINT16_MAX),
+                                      .owner = MIN(lease->tenant, UINT16_MAX)},
             dst);
     }
 }

@@ -106,6 +106,8 @@ static void respond_with_time(struct rpc *rpc, uint64_t remaining_ms)
     if (state->info.status == MS_OK) {
         response.ttl = (int64_t)(remaining_ms / 1000);
         response.granted_ttl = (int64_t)state->info.ttl_s;
+        response.tenant =
+            store_tenant_id(rpc->v3->store, rpc->user) == 0 ? (uint32_t)state->info.owner : 0;
         response.keys.items = state->keys.items;
         response.keys.count = state->keys.count;
     }
@@ -196,9 +198,9 @@ static void on_leases(struct rpc *rpc, const struct store_result *result)
             return;
         }
         *saved = lease;
-        rpc->lease_read.lease = lease.id;
     }
     if (result->leases->more != 0) {
+        rpc->lease_read.lease = result->leases->lease;
         rpc_read_leases(rpc, on_leases);
     } else {
         respond_with_leases(rpc, result->leases->revision, leases);
@@ -228,7 +230,8 @@ static void on_keys_permitted(struct rpc *rpc, const struct store_result *result
     rpc_read_leases(rpc, on_keys_permitted);
 }
 
-/* As in etcd, the user must be permitted to read the keys of all leases. */
+/* As in etcd, the user must be permitted to read the keys of all leases, unless it belongs to a
+ * tenant, which sees only its own. */
 static void check_keys(struct rpc *rpc, const struct store_result *result)
 {
     static const uint8_t zero;
@@ -236,7 +239,8 @@ static void check_keys(struct rpc *rpc, const struct store_result *result)
     struct store_result denial;
 
     (void)result;
-    if (store_authorize_range(rpc->v3->store, rpc->user, &all, &denial)) {
+    if (store_tenant_id(rpc->v3->store, rpc->user) != 0 ||
+        store_authorize_range(rpc->v3->store, rpc->user, &all, &denial)) {
         list_leases(rpc);
     } else {
         rpc->lease_read = (struct ms_lease_read){.kind = MS_LEASE_READ_ALL_KEYS};

@@ -3,6 +3,7 @@
  * downgrade.
  */
 #include <string.h>
+#include <sys/param.h>
 
 #include <xxhash.h>
 
@@ -146,6 +147,7 @@ static bool add_outage_error(struct rpc *rpc, struct v3_list *errors)
 void v3_maintenance_status(struct rpc *rpc)
 {
     const int64_t size_bytes = (int64_t)ms_status_get(&storaged_status(rpc)->size_bytes);
+    const struct ms_tenant *tenant = store_tenant(rpc->v3->store, rpc->user);
     struct v3_downgrade_info no_downgrade = {.enabled = false};
     struct v3_status_response response;
     struct store_health health;
@@ -170,6 +172,11 @@ void v3_maintenance_status(struct rpc *rpc)
         .db_size_quota = (int64_t)ms_status_get(&storaged_status(rpc)->quota_bytes),
         .downgrade_info = &no_downgrade,
     };
+    if (tenant != NULL) {
+        response.db_size = (int64_t)MAX(store_report_tenant(rpc->v3->store, tenant).used.bytes, 1);
+        response.db_size_in_use = response.db_size; /* Tools treat a size of 0 as an error. */
+        response.db_size_quota = (int64_t)tenant->settings.quota.bytes;
+    }
     response.errors.items = errors.items;
     response.errors.count = errors.count;
     rpc_respond(rpc, &response);

@@ -62,6 +62,9 @@ rpc_handler v3_admin_disk_usage, v3_admin_top, v3_admin_timeline;
 /* Handlers of the Admin service's Identify, ClusterStatus and ChangeMember methods (admin.c). */
 rpc_handler v3_admin_identify, v3_admin_cluster_status, v3_admin_change_member;
 
+/* Handlers of the calls Tenants and ChangeTenant (tenants.c). */
+rpc_handler v3_admin_tenants, v3_admin_change_tenant;
+
 /* Handler of all calls of the Migration service (import.c). */
 rpc_handler v3_import;
 

@@ -5,13 +5,15 @@
 #include "apid/v3/rpc/access.h"
 #include "apid/v3/rpc/requests.h"
 #include "apid/v3/services/services.h"
+#include "common/base/share.h"
 #include "common/read/size_scan.h"
 #include "common/status/timeline.h"
 
-/* Further DiskUsage calls are rejected as too many requests. */
+/* Further DiskUsage calls are rejected as too many requests. A tenant may have half of them. */
 #define SIZE_SCANS_MAX 4
 
 struct size_scan {
+    uint32_t tenant;
     struct ms_usage usage;
     struct ms_size_cursor cursor;
     struct store_page_query page;
@@ -67,6 +69,7 @@ static void end_scan(struct rpc *rpc)
     struct size_scan *scan = rpc->state;
 
     rpc->v3->size_scans--;
+    rpc->v3->tenants[scan->tenant].size_scans--;
     ms_usage_fini(&scan->usage);
 }
 
@@ -92,11 +95,14 @@ static void on_permitted(struct rpc *rpc, const struct store_result *result)
     struct size_scan *scan = rpc->state;
 
     (void)result;
-    if (rpc->v3->size_scans == SIZE_SCANS_MAX) {
+    scan->tenant = store_tenant_id(rpc->v3->store, rpc->user);
+    if (!ms_share_allows(scan->tenant != 0 ? rpc->v3->tenants[scan->tenant].size_scans : 0,
+                         rpc->v3->size_scans, SIZE_SCANS_MAX)) {
         rpc_reject(rpc, V3_ERROR_BUSY);
         return;
     }
     rpc->v3->size_scans++;
+    rpc->v3->tenants[scan->tenant].size_scans++;
     rpc->on_request_end = end_scan;
     ms_usage_init(&scan->usage, rpc->request);
     ms_size_scan_begin(&scan->cursor, scan->usage.request.prefix);

@@ -167,6 +167,8 @@ static void on_denied(void *ctx, int64_t id, const struct store_result *denial)
     /* A client never resumes a canceled watch, but it does reopen a stream, and logs in first. */
     if (denial->code == MS_RESULT_NO_CREDENTIALS || denial->code == MS_RESULT_INVALID_TOKEN) {
         rpc_reject(rpc, V3_ERROR_LOGIN_ENDED);
+    } else if (denial->code == MS_RESULT_TENANT_SUSPENDED) {
+        rpc_reject(rpc, V3_ERROR_TENANT_SUSPENDED);
     } else {
         send_denial(rpc, id, v3_error_of_denial(denial));
     }

@@ -37,8 +37,8 @@ int auth_check_names(const struct command_context *ctx, size_t count, struct ms_
     return MS_OK;
 }
 
-static int print_result(struct command_context *ctx, const char *sentence,
-                        const struct ms_bytes *names, struct ms_err *err)
+int auth_report(struct command_context *ctx, const char *sentence, const struct ms_bytes *names,
+                struct ms_err *err)
 {
     char *text = NULL;
     size_t text_bytes;
@@ -70,7 +70,7 @@ int auth_change(struct command_context *ctx, enum v3_call_id method, const void 
                 const char *sentence, const struct ms_bytes *names, struct ms_err *err)
 {
     MS_TRY(client_invoke(&ctx->client, CLIENT_ONCE, method, request, err));
-    return print_result(ctx, sentence, names, err);
+    return auth_report(ctx, sentence, names, err);
 }
 
 int auth_list(struct command_context *ctx, const char *kind, struct ms_err *err)
@@ -273,9 +273,9 @@ static int link_password(struct command_context *ctx, const char *node_dir, stru
                           "--node-dir requires an absolute path in --password-file");
     }
     MS_TRY(password_link_create(node_dir, password_file, err));
-    return print_result(ctx,
-                        "From its next start, the node with --node-dir % waits for authentication",
-                        &name, err);
+    return auth_report(ctx,
+                       "From its next start, the node with --node-dir % waits for authentication",
+                       &name, err);
 }
 
 int ctl_auth_ensure(struct command_context *ctx, struct ms_err *err)

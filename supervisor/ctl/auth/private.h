@@ -17,6 +17,10 @@ int auth_check_names(const struct command_context *ctx, size_t count, struct ms_
 int auth_change(struct command_context *ctx, enum v3_call_id method, const void *request,
                 const char *sentence, const struct ms_bytes *names, struct ms_err *err);
 
+/* Prints the sentence of auth_change(), for a change that has been made. */
+int auth_report(struct command_context *ctx, const char *sentence, const struct ms_bytes *names,
+                struct ms_err *err);
+
 /*
  * Prints the names of all users or all roles, one per line. `kind` is "user" or "role".
  */

@@ -6,11 +6,27 @@
 #include "common/config/client_variables.h"
 #include "common/config/config.h"
 #include "common/kv/import.h"
+#include "common/kv/tenant.h"
 
 #define POSITIVE .min = 1, .max = INT64_MAX
+#define QUOTA    .min = 1, .max = MS_TENANT_NUMBER_MAX
 #define SECONDS  .min = 1, .max = OPTION_SECONDS_MAX, .value = VALUE_SECONDS
 
 static const struct option_row rows[OPTION_END] = {
+    [OPTION_TENANT_PREFIX] = {"--prefix", "PREFIX",
+                              "the keys that the tenant owns; /NAME/ if omitted",
+                              .command = "tenant"},
+    [OPTION_TENANT_USER] = {"--tenant-user", "NAME",
+                            .help = "give this user the tenant's role, and create it if necessary",
+                            .is_unique = true},
+    [OPTION_QUOTA] = {"--quota", "BYTES", "limit on the size of the tenant's keys", QUOTA,
+                      .value = VALUE_BYTES},
+    [OPTION_QUOTA_KEYS] = {"--keys", "N", "limit on the number of the tenant's keys", QUOTA},
+    [OPTION_QUOTA_LEASES] = {"--leases", "N", "limit on the number of the tenant's leases", QUOTA},
+    [OPTION_AUTO] = {"--auto", "", .help = "make new roles with a prefix of their own tenants"},
+    [OPTION_NO_AUTO] = {"--no-auto", "", "undo --auto", .excludes = OPTION(AUTO)},
+    [OPTION_DELETE_KEYS] = {"--delete-keys", "", .help = "also delete the tenant's keys"},
+    [OPTION_SUSPEND] = {"--suspend", "", .help = "suspend the tenant first, in order to move it"},
     [OPTION_PREFIX] = {"--prefix", "", .help = "apply to all keys that start with KEY"},
     [OPTION_OPEN_ENDED] = {"--from-key", "", "apply to KEY and all keys after it",
                            .excludes = OPTION(PREFIX), .command = "role"},

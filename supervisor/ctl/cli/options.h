@@ -9,6 +9,15 @@
 
 /* All options, in the order shown in the help. */
 enum option_id {
+    OPTION_TENANT_PREFIX,
+    OPTION_TENANT_USER,
+    OPTION_QUOTA,
+    OPTION_QUOTA_KEYS,
+    OPTION_QUOTA_LEASES,
+    OPTION_AUTO,
+    OPTION_NO_AUTO,
+    OPTION_DELETE_KEYS,
+    OPTION_SUSPEND,
     OPTION_PREFIX,
     OPTION_OPEN_ENDED,
     OPTION_EXACT,

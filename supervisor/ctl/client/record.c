@@ -212,6 +212,9 @@ int record_parse(struct ms_bytes line, struct record_line *out, struct ms_err *e
                         "may be given without the other");
         goto out;
     }
+    record.create_revision =
+        (uint64_t)json_integer_value(json_object_get(object, "create_revision"));
+    record.version = (uint64_t)json_integer_value(json_object_get(object, "version"));
     *out = (struct record_line){.record = record,
                                 .ttl_s = (uint64_t)ttl,
                                 .starts_export = starts_export,

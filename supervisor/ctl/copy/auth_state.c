@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/kv/tenant.h"
 #include "common/os/file.h"
 #include "supervisor/ctl/client/auth.h"
 #include "supervisor/ctl/client/buffer.h"
@@ -77,6 +78,55 @@ out:
     return rc;
 }
 
+/* Visits the rows of the tenants and of their defaults. etcd and release 0.4.0 have none. */
+static int visit_tenants(struct client *client, copy_auth_fn *visit, void *ctx, struct ms_err *err)
+{
+    const int rc = client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_TENANTS,
+                                 &(struct v3_tenants_request){.with_rows = true}, err);
+    const struct v3_tenants_response *response = client->response.fields;
+
+    if (rc != MS_OK) {
+        return rc == MS_EVERSION ? MS_OK : rc;
+    }
+    for (size_t i = 0; i < response->rows.count; i++) {
+        const struct ms_bytes row = response->rows.items[i];
+        struct ms_auth_change change;
+
+        if (ms_auth_change_decode(row.data, row.len_bytes, &change) != MS_OK) {
+            return ms_err_set(err, MS_EPROTO, 0, "the server sent an invalid tenant");
+        }
+        MS_TRY(visit(ctx, &change, err));
+    }
+    return MS_OK;
+}
+
+static int add_row(void *ctx, const struct ms_auth_change *change, struct ms_err *err)
+{
+    return add(ctx, *change, err);
+}
+
+static int match_jump(void *ctx, const struct ms_auth_change *change, struct ms_err *err)
+{
+    struct ms_tenant_settings *wanted = ctx;
+    struct ms_tenant_settings found;
+
+    (void)err;
+    if (ms_tenant_settings_decode(change->range_end, &found) &&
+        found.jumped_from == wanted->jumped_from && found.first_revision > found.jumped_from) {
+        *wanted = found;
+    }
+    return MS_OK;
+}
+
+int copy_auth_find_jump(struct client *client, uint64_t revision, uint64_t *out, struct ms_err *err)
+{
+    struct ms_tenant_settings wanted = {.jumped_from = revision};
+    const int rc = visit_tenants(client, match_jump, &wanted, err);
+
+    *out = wanted.first_revision;
+    return rc;
+}
+
 int copy_auth_list(struct client *client, struct ms_auth *out, struct ms_err *err)
 {
     uint64_t revision;
@@ -88,7 +138,8 @@ int copy_auth_list(struct client *client, struct ms_auth *out, struct ms_err *er
                                   err));
     MS_TRY(list_all(client, false, out, err));
     MS_TRY(list_all(client, true, out, err));
-    return is_enabled ? add(out, (struct ms_auth_change){.action = MS_AUTH_ENABLE}, err) : MS_OK;
+    MS_TRY(is_enabled ? add(out, (struct ms_auth_change){.action = MS_AUTH_ENABLE}, err) : MS_OK);
+    return visit_tenants(client, add_row, out, err);
 }
 
 int copy_auth_download(const struct copy_source *source, struct copy_activity *activity,
@@ -119,6 +170,9 @@ int copy_auth_download(const struct copy_source *source, struct copy_activity *a
         }
         MS_TRY_GOTO(out, add(out, change, err));
     }
+    if (!source->is_etcd) {
+        rc = visit_tenants(source->client, add_row, out, err);
+    }
 out:
     *is_exact = !extract.has_warned;
     ms_file_close(extract.fd);
@@ -136,11 +190,28 @@ static const struct {
              {MS_AUTH_GRANT_PERMISSION, MS_AUTH_REVOKE_PERMISSION},
              {MS_AUTH_ADD_USER, MS_AUTH_DELETE_USER},
              {MS_AUTH_GRANT_ROLE, MS_AUTH_REVOKE_ROLE},
-             {MS_AUTH_ENABLE, MS_AUTH_DISABLE}};
+             {MS_AUTH_ENABLE, MS_AUTH_DISABLE},
+             {MS_AUTH_SET_TENANT, MS_AUTH_REMOVE_TENANT},
+             {MS_AUTH_SET_TENANT_DEFAULTS, MS_AUTH_RESET_TENANT_DEFAULTS}};
 
 #define KIND_COUNT (sizeof(kinds) / sizeof(kinds[0]))
 
-/* Finds the row for the same object as `row`, whatever its password or its access is. */
+static uint32_t tenant_id_of(const struct ms_auth_change *row)
+{
+    struct ms_tenant_settings settings;
+
+    return ms_tenant_settings_decode(row->range_end, &settings) ? settings.id : 0;
+}
+
+static bool is_same_object(const struct ms_auth_change *a, const struct ms_auth_change *b)
+{
+    return a->action == MS_AUTH_ADD_USER ||
+           (ms_bytes_equal(a->argument, b->argument) &&
+            (a->action >= MS_AUTH_SET_TENANT ? tenant_id_of(a) == tenant_id_of(b)
+                                             : ms_bytes_equal(a->range_end, b->range_end)));
+}
+
+/* Finds the row for the same object as `row`, whatever its password, access or settings are. */
 static const struct ms_auth_change *find(const struct ms_auth *auth,
                                          const struct ms_auth_change *row)
 {
@@ -149,8 +220,7 @@ static const struct ms_auth_change *find(const struct ms_auth *auth,
     for (size_t i = 0; i < rows.count; i++) {
         const struct ms_auth_change *found = &rows.items[i]->value;
 
-        if (row->action == MS_AUTH_ADD_USER || (ms_bytes_equal(found->argument, row->argument) &&
-                                                ms_bytes_equal(found->range_end, row->range_end))) {
+        if (is_same_object(found, row)) {
             /* cppcheck-suppress returnDanglingLifetime ; the row belongs to `auth` */
             return found;
         }
@@ -175,11 +245,11 @@ int copy_auth_diff(const struct ms_auth *from, const struct ms_auth *to, copy_au
 
         for (size_t i = 0; i < rows.count; i++) {
             const struct ms_auth_change *row = &rows.items[i]->value;
-            struct ms_auth_change removal = {kinds[kind].remove, .name = row->name,
-                                             .range_end = row->range_end};
+            struct ms_auth_change removal = {kinds[kind].remove, .name = row->name};
 
-            if (row->action != MS_AUTH_ADD_USER) {
+            if (row->action != MS_AUTH_ADD_USER && row->action < MS_AUTH_SET_TENANT) {
                 removal.argument = row->argument;
+                removal.range_end = row->range_end;
             }
             if (find(to, row) == NULL) {
                 MS_TRY(visit(ctx, &removal, err));
@@ -193,7 +263,9 @@ int copy_auth_diff(const struct ms_auth *from, const struct ms_auth *to, copy_au
             struct ms_auth_change row = rows.items[i]->value;
             const struct ms_auth_change *old = find(from, &row);
 
-            if (old == NULL || old->access != row.access || is_revoked_with_role(from, to, &row)) {
+            if (old == NULL || old->access != row.access ||
+                !ms_bytes_equal(old->range_end, row.range_end) ||
+                is_revoked_with_role(from, to, &row)) {
                 MS_TRY(visit(ctx, &row, err));
             } else if (!ms_bytes_equal(old->argument, row.argument)) {
                 row.action = MS_AUTH_CHANGE_PASSWORD;
@@ -236,6 +308,10 @@ void copy_auth_print(const struct ms_auth_change *change)
     const struct ms_bytes zero = {(const uint8_t *)"", 1};
     const bool is_open = ms_bytes_equal(change->range_end, zero);
 
+    if (change->action >= MS_AUTH_SET_TENANT) {
+        (void)fputs("# etcd has no tenants\n", stderr);
+        return;
+    }
     (void)fprintf(stderr, "%s%s%s", commands[change->action], is_open ? " --from-key" : "",
                   change->name.len_bytes > 0 ? " --" : "");
     print_word(change->name);

@@ -18,6 +18,13 @@ int copy_auth_list(struct client *client, struct ms_auth *out, struct ms_err *er
 int copy_auth_download(const struct copy_source *source, struct copy_activity *activity,
                        struct ms_auth *out, bool *is_exact, struct ms_err *err);
 
+/*
+ * Sets *out to the revision to which the import of a tenant has raised a cluster from `revision`,
+ * or to 0 if none has.
+ */
+int copy_auth_find_jump(struct client *client, uint64_t revision, uint64_t *out,
+                        struct ms_err *err);
+
 /* Receives a change. An error ends the iteration. */
 typedef int copy_auth_fn(void *ctx, const struct ms_auth_change *change, struct ms_err *err);
 

@@ -4,6 +4,7 @@
 #include <sys/param.h>
 
 #include "common/base/clock.h"
+#include "supervisor/ctl/copy/auth_state.h"
 
 /* Changes are collected for this long, because each write also costs the source some requests. */
 #define BATCH_MS 50
@@ -134,6 +135,33 @@ static int reject_gap(const struct copier *copier, struct ms_err *err)
                       copy_sink_revision(&copier->sink) + 1);
 }
 
+/* Continues after the revisions that the source has skipped for a tenant, or else fails. */
+static int cross_gap(struct copier *copier, struct ms_err *err)
+{
+    struct copy_sink *sink = &copier->sink;
+    uint64_t revision = 0;
+
+    if (!copier->source.is_etcd) {
+        MS_TRY(
+            copy_auth_find_jump(copier->source.client, copy_sink_revision(sink), &revision, err));
+    }
+    if (revision == 0) {
+        return reject_gap(copier, err);
+    }
+    MS_TRY(flush(copier, err));
+    sink->position.revision = revision;
+    return sink->trial == NULL ? copy_sink_store(sink, err) : MS_OK;
+}
+
+/* Makes sure that the sink has all revisions before `revision`. */
+static int reach(struct copier *copier, uint64_t revision, struct ms_err *err)
+{
+    while (revision > copy_sink_revision(&copier->sink) + 1) {
+        MS_TRY(cross_gap(copier, err));
+    }
+    return MS_OK;
+}
+
 static int add_changes(struct copier *copier, struct ms_instant until, struct ms_err *err)
 {
     const struct records *changes = &copier->watcher.changes;
@@ -141,14 +169,10 @@ static int add_changes(struct copier *copier, struct ms_instant until, struct ms
 
     MS_TRY(client_watcher_next(&copier->watcher, until, err));
     for (size_t i = 0; i < changes->count; i++) {
-        if (changes->at[i].mod_revision > copy_sink_revision(sink) + 1) {
-            return reject_gap(copier, err);
-        }
+        MS_TRY(reach(copier, changes->at[i].mod_revision, err));
         MS_TRY(copy_sink_add(sink, &changes->at[i], err));
     }
-    if (copier->watcher.next_revision > copy_sink_revision(sink) + 1) {
-        return reject_gap(copier, err);
-    }
+    MS_TRY(reach(copier, copier->watcher.next_revision, err));
     return copy_sink_is_full(sink) ? flush(copier, err) : MS_OK;
 }
 
@@ -163,7 +187,8 @@ static int receive(struct copier *copier, struct ms_instant until, struct ms_err
         copier->advanced_at = ms_clock_now();
     } else if (rc == MS_EAGAIN && ms_clock_elapsed_ms(copier->advanced_at, ms_clock_now()) >
                                       SILENT_TIMEOUTS * copier->source.client->options.timeout_ms) {
-        return reject_gap(copier, err);
+        copier->advanced_at = ms_clock_now();
+        return cross_gap(copier, err);
     }
     return rc;
 }

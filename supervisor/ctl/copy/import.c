@@ -10,29 +10,17 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mman.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/base/text.h"
-#include "common/config/config.h"
 #include "common/kv/command.h"
 #include "common/os/file.h"
 #include "supervisor/ctl/client/message.h"
 #include "supervisor/ctl/client/trial.h"
 #include "supervisor/ctl/copy/batch.h"
 #include "supervisor/ctl/copy/commands.h"
+#include "supervisor/ctl/copy/input.h"
 #include "supervisor/ctl/copy/lease_mirror.h"
-
-/*
- * Piped input is saved in a temporary file. Input below this size stays in memory, so it needs no
- * writable directory.
- */
-#define SPOOL_MEMORY_BYTES ((off_t)16 << 20)
-#define COPY_BYTES         65536
-
-/* JSON can need six bytes for each byte of the largest key and value. */
-#define LINE_BYTES_MAX (6 * (MS_CONFIG_REQUEST_BYTES_MAX + 2 * (size_t)MS_KEY_BYTES_MAX))
 
 #define INCOMPLETE_ADVICE "; export again, or pass --unchecked if the file was edited on purpose"
 
@@ -88,9 +76,9 @@ static int check_record(struct import *import, const struct record_line *line, s
     return client_trial_add(&import->trial, &line->record, import->line_number, err);
 }
 
-static int import_line(struct import *import, struct ms_bytes text, bool has_newline,
-                       struct ms_err *err)
+static int import_line(void *ctx, struct ms_bytes text, bool has_newline, struct ms_err *err)
 {
+    struct import *import = ctx;
     struct record_line line;
     struct ms_err why;
     int rc = MS_OK;
@@ -127,107 +115,17 @@ out:
     return rc;
 }
 
-/* Imports the text before a line feed, or at the end. Carriage returns can split it further. */
-static int import_text(struct import *import, struct ms_bytes text, bool has_line_feed,
-                       struct ms_err *err)
-{
-    const bool has_line_end =
-        has_line_feed || (text.len_bytes > 0 && text.data[text.len_bytes - 1] == '\r');
-    struct ms_bytes line = {0};
-
-    if (ms_text_begin(&text, "the input", err) != MS_OK) {
-        return MS_EINVAL; /* The command line is not at fault. */
-    }
-    do {
-        (void)ms_text_take_line(&text, &line);
-        MS_TRY(import_line(import, line, has_line_end || text.len_bytes > 0, err));
-    } while (text.len_bytes > 0);
-    return MS_OK;
-}
-
 static int import_lines(struct import *import, int fd, struct ms_err *err)
 {
-    struct buffer input = {.limit_bytes = LINE_BYTES_MAX};
-    bool is_at_end = false;
-    int rc;
-
-    while (!is_at_end) {
-        struct ms_bytes line;
-
-        MS_TRY_GOTO(out, buffer_take_line(&input, &line)
-                             ? import_text(import, line, true, err)
-                             : buffer_read(&input, fd, &is_at_end, err));
-    }
-    MS_TRY_GOTO(out, import_text(import, buffer_take_rest(&input), false, err));
-    MS_TRY_GOTO(out, end_export(import, err));
+    MS_TRY(copy_input_each_line(fd, import_line, import, err));
+    MS_TRY(end_export(import, err));
     if (import->keys == 0 && !import->is_in_export && is_checked(import->ctx)) {
-        rc = ms_err_set(
+        return ms_err_set(
             err, MS_EINVAL, 0,
             "the input is empty, but a complete export has at least one line; export again");
-        goto out;
     }
-    rc = import->writes ? batch_flush(&import->batch, err)
-                        : client_trial_finish(&import->trial, err);
-out:
-    buffer_fini(&input);
-    return rc;
-}
-
-/* ---- copying a pipe -------------------------------------------------------------------------- */
-
-/* Appends the rest of `from` to `to`, but stops once *size_bytes has reached limit_bytes. */
-static int copy(int from, int to, off_t *size_bytes, off_t limit_bytes, struct ms_err *err)
-{
-    char data[COPY_BYTES];
-    ssize_t got = COPY_BYTES;
-
-    while (got == COPY_BYTES && *size_bytes < limit_bytes) {
-        got = ms_file_read(from, data, sizeof(data));
-        if (got < 0) {
-            return ms_err_set(err, MS_EIO, errno, "cannot read the input");
-        }
-        if (!ms_file_write_at(to, data, (size_t)got, *size_bytes)) {
-            return ms_err_set(err, MS_EIO, errno,
-                              "cannot write a temporary copy of the input (set TMPDIR)");
-        }
-        *size_bytes += got;
-    }
-    return MS_OK;
-}
-
-/* Copies the in-memory file *fd to a temporary file on disk, and sets *fd to that file. */
-static int move_to_disk(int *fd, struct ms_err *err)
-{
-    const char *dir = ms_file_temporary_dir();
-    const int disk_fd = ms_file_open_temporary(dir);
-    off_t size_bytes = 0;
-    int rc;
-
-    if (disk_fd < 0) {
-        return ms_err_set(err, MS_EIO, errno,
-                          "cannot create a temporary copy of the input in %s (set TMPDIR)", dir);
-    }
-    rc = copy(*fd, disk_fd, &size_bytes, INT64_MAX, err);
-    (void)close(*fd);
-    *fd = disk_fd;
-    return rc;
-}
-
-/* Copies all input to a new temporary file. The caller must close *out, even after an error. */
-static int spool(int fd, int *out, struct ms_err *err)
-{
-    off_t size_bytes = 0;
-
-    *out = memfd_create("import", MFD_CLOEXEC);
-    if (*out < 0) {
-        return ms_err_set(err, MS_EIO, errno, "cannot create a temporary copy of the input");
-    }
-    MS_TRY(copy(fd, *out, &size_bytes, SPOOL_MEMORY_BYTES, err));
-    if (size_bytes < SPOOL_MEMORY_BYTES) {
-        return MS_OK;
-    }
-    MS_TRY(move_to_disk(out, err));
-    return copy(fd, *out, &size_bytes, INT64_MAX, err);
+    return import->writes ? batch_flush(&import->batch, err)
+                          : client_trial_finish(&import->trial, err);
 }
 
 /* ---- the command ----------------------------------------------------------------------------- */
@@ -280,7 +178,7 @@ static int check_input(struct command_context *ctx, int fd, int *copy_fd, struct
     if (!is_checked(ctx)) {
         return MS_OK;
     }
-    MS_TRY(spool(fd, copy_fd, err));
+    MS_TRY(copy_input_spool(fd, copy_fd, err));
     return check_file(ctx, *copy_fd, err);
 }
 

@@ -38,6 +38,7 @@ struct lease {
      * (copy_leases_adopt()) has 0 here until it is copied again.
      */
     uint64_t ttl_s;
+    uint32_t tenant;
     /* The last round of copy_leases_sync() in which the source had the lease. */
     uint64_t seen_round;
     /*
@@ -90,10 +91,10 @@ void copy_leases_fini(struct copy_leases *leases)
 /* ---- new leases ---- */
 
 static int read_ttls(struct copy_leases *leases, const uint64_t *ids, size_t count,
-                     uint64_t *ttls_s, struct ms_err *err)
+                     struct copy_lease *found, struct ms_err *err)
 {
     for (unsigned attempts = 1;; attempts++) {
-        const int rc = copy_source_read_ttls(leases->source, ids, count, ttls_s, err);
+        const int rc = copy_source_read_ttls(leases->source, ids, count, found, err);
 
         if (rc != MS_EUNAVAILABLE || attempts == TTL_ATTEMPTS_MAX) {
             return rc;
@@ -120,6 +121,7 @@ static int remember(struct copy_leases *leases, const struct v3_import_lease *gr
     lease->ended_by = 0;
     lease->is_placeholder = is_placeholder;
     lease->ttl_s = granted->ttl;
+    lease->tenant = granted->tenant;
     lease->seen_round = leases->round;
     return MS_OK;
 }
@@ -133,20 +135,23 @@ static int grant(struct copy_leases *leases, const uint64_t *ids, size_t count, 
                  struct ms_err *err)
 {
     struct v3_import_lease grants[MS_IMPORT_ITEMS_MAX];
-    uint64_t ttls_s[MS_IMPORT_ITEMS_MAX];
+    struct copy_lease found[MS_IMPORT_ITEMS_MAX];
     size_t grant_count = 0;
 
     if (count > 0) {
-        MS_TRY(read_ttls(leases, ids, count, ttls_s, err));
+        MS_TRY(read_ttls(leases, ids, count, found, err));
     }
     for (size_t i = 0; i < count; i++) {
         const struct lease *lease = find(leases, ids[i]);
 
-        if (is_live(lease) ? ttls_s[i] != 0 && ttls_s[i] != lease->ttl_s
-                           : ttls_s[i] != 0 || have_keys) {
-            grants[grant_count] = (struct v3_import_lease){
-                .id = (int64_t)ids[i], .ttl = MAX(ttls_s[i], 1), .action = V3_IMPORT_GRANT};
-            MS_TRY(remember(leases, &grants[grant_count++], ttls_s[i] == 0, err));
+        if (is_live(lease) ? found[i].ttl_s != 0 && (found[i].ttl_s != lease->ttl_s ||
+                                                     found[i].tenant != lease->tenant)
+                           : found[i].ttl_s != 0 || have_keys) {
+            grants[grant_count] = (struct v3_import_lease){.id = (int64_t)ids[i],
+                                                           .ttl = MAX(found[i].ttl_s, 1),
+                                                           .action = V3_IMPORT_GRANT,
+                                                           .tenant = found[i].tenant};
+            MS_TRY(remember(leases, &grants[grant_count++], found[i].ttl_s == 0, err));
         }
     }
     return copy_sink_write_leases(leases->sink, grants, grant_count, err);

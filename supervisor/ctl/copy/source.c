@@ -119,13 +119,13 @@ int copy_source_list_leases(const struct copy_source *source, uint64_t **ids, si
 static void on_ttl(void *ctx, size_t index, const void *fields)
 {
     const struct v3_lease_time_to_live_response *response = fields;
-    uint64_t *ttls_s = ctx;
+    struct copy_lease *leases = ctx;
 
-    ttls_s[index] = (uint64_t)MAX(response->granted_ttl, 0);
+    leases[index] = (struct copy_lease){(uint64_t)MAX(response->granted_ttl, 0), response->tenant};
 }
 
 int copy_source_read_ttls(const struct copy_source *source, const uint64_t *ids, size_t count,
-                          uint64_t *ttls_s, struct ms_err *err)
+                          struct copy_lease *out, struct ms_err *err)
 {
     struct v3_lease_time_to_live_request requests[CLIENT_REQUESTS_MAX] = {{0}};
 
@@ -133,7 +133,7 @@ int copy_source_read_ttls(const struct copy_source *source, const uint64_t *ids,
         requests[i].id = (int64_t)ids[i];
     }
     return client_invoke_all(source->client, V3_CALL_LEASE_TIME_TO_LIVE, requests, count, on_ttl,
-                             ttls_s, err);
+                             out, err);
 }
 
 int copy_source_count_names(const struct copy_source *source, size_t *count, struct ms_err *err)

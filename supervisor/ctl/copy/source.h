@@ -46,12 +46,14 @@ int copy_source_check_distinct(const struct copy_source *source, struct client *
 int copy_source_list_leases(const struct copy_source *source, uint64_t **ids, size_t *count,
                             struct ms_err *err);
 
-/*
- * Reads the granted TTLs of up to CLIENT_REQUESTS_MAX leases. The TTL of a lease that does not
- * exist is 0.
- */
+struct copy_lease {
+    uint64_t ttl_s; /* As granted, or 0 if the lease does not exist. */
+    uint32_t tenant;
+};
+
+/* Reads the TTLs and the owners of up to CLIENT_REQUESTS_MAX leases. */
 int copy_source_read_ttls(const struct copy_source *source, const uint64_t *ids, size_t count,
-                          uint64_t *ttls_s, struct ms_err *err);
+                          struct copy_lease *out, struct ms_err *err);
 
 /* Counts the source's users and roles together. Requires the root role. */
 int copy_source_count_names(const struct copy_source *source, size_t *count, struct ms_err *err);

@@ -8,6 +8,7 @@
 #include "tests/simulator/scenario/monitor.h"
 #include "tests/simulator/scenario/rpc.h"
 #include "tests/simulator/scenario/task.h"
+#include "tests/simulator/scenario/tenants.h"
 #include "tests/support/files.h"
 
 /* The steps take turns on HOST_RESTORED. */
@@ -55,6 +56,7 @@ static void restore(const char *source, const char *option, uint64_t revision, b
     machine_restart(HOST_BIT(HOST_RESTORED), HOLD_OFF);
     start_single_node(HOST_RESTORED, "");
     bank_check_copy(HOST_RESTORED, revision, may_renumber);
+    tenants_recount(HOST_RESTORED);
     machine_erase(HOST_RESTORED);
     (void)pthread_mutex_unlock(&lock);
 }
@@ -214,6 +216,7 @@ bool copies_promote_standby(struct step *step)
         machine_restart(HOST_BIT(HOST_STANDBY), HOLD_OFF);
         copies_await_election(HOST_STANDBY);
         bank_check_copy(HOST_STANDBY, revision, false);
+        tenants_recount(HOST_STANDBY);
     }
     machine_erase(HOST_STANDBY);
     is_running = false;

@@ -19,6 +19,7 @@
 #include "tests/simulator/scenario/retention.h"
 #include "tests/simulator/scenario/rpc.h"
 #include "tests/simulator/scenario/task.h"
+#include "tests/simulator/scenario/tenants.h"
 
 /* All hosts except that of the clients. */
 #define SERVERS (HOST_BIT(HOSTS) - HOST_BIT(1))
@@ -422,6 +423,9 @@ const struct step_kind fault_kinds[] = {
     {"restore-etcd", copies_restore_etcd_snapshot, 1, STEP_PROCEDURE, 0},
     {"restore-member", copies_restore_member, 1, MAINTENANCE, HALTS},
     {"small-quota", retention_exceed_quota, 1, STEP_PROCEDURE, 0},
+    {"remove-tenant", tenants_remove, 2, STEP_PROCEDURE, 0},
+    {"move-tenant", tenants_move, 2, STEP_PROCEDURE, 0},
+    {"churn-tenant", tenants_churn, 1, STEP_PROCEDURE, 0},
     {"standby", copies_promote_standby, 1, STEP_PROCEDURE, 0},
     {"upgrade", procedure_upgrade, 1, MAINTENANCE | STEP_ROAMS, HALTS},
     {NULL, NULL, 0, 0, 0},

@@ -36,6 +36,11 @@ pid_t process_start(int host, const char *format, ...)
     check_that(pid >= 0, "fork: %s", strerror(errno));
     if (pid == 0) {
         sim_control(SIM_ENTER_HOST, host, 0, 0);
+        if (words[count - 1][0] == '>') {
+            (void)dup2(open(words[count - 1] + 1, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600),
+                       STDOUT_FILENO);
+            words[count - 1] = NULL;
+        }
         (void)execv(words[0], words);
         _exit(EXIT_NOT_RUN);
     }

@@ -1,5 +1,6 @@
 /*
- * Runs programs on the simulated hosts. A command is split at its spaces.
+ * Runs programs on the simulated hosts. A command is split at its spaces. A last word of the form
+ * >PATH redirects the standard output.
  */
 #ifndef METASTORE_TESTS_SIMULATOR_SCENARIO_PROCESS_H
 #define METASTORE_TESTS_SIMULATOR_SCENARIO_PROCESS_H

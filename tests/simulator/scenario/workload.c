@@ -14,6 +14,7 @@
 #include "tests/simulator/scenario/procedures.h"
 #include "tests/simulator/scenario/rest.h"
 #include "tests/simulator/scenario/task.h"
+#include "tests/simulator/scenario/tenants.h"
 #include "tests/support/users.h"
 
 enum {
@@ -104,6 +105,7 @@ void workload_start(uint64_t random)
     locks_start(test_random(&random));
     balancer_start(test_random(&random));
     bursts_start(test_random(&random));
+    tenants_start(test_random(&random));
 }
 
 /* Reads every key once more, so that the history shows a write that was lost late. */
@@ -155,6 +157,7 @@ void workload_finish(void)
     deadlines_finish();
     balancer_finish();
     bursts_finish();
+    tenants_finish();
     connection_init_at(&connection, &cluster.nodes[position].api, CLUSTER_CLIENT_DEADLINE_MS);
     ledger_check(bank_finish(), BANK_TELLERS, &connection, &totals);
     check_that(totals.errors == 0, "transactions were lost or repeated");

@@ -6,10 +6,9 @@
 #include <criterion/criterion.h>
 #include <stdint.h>
 
-static size_t total_bytes;
-static size_t connection_bytes;
-static struct http_send_queue queue = {.total_bytes = &total_bytes,
-                                       .connection_bytes = &connection_bytes};
+static struct http_tally total;
+static struct http_tally connection = {.total = &total};
+static struct http_send_queue queue = {.tally = &connection};
 static size_t written_bytes;
 static size_t read_bytes;
 
@@ -39,7 +38,7 @@ static void read_and_check(size_t capacity_bytes)
     }
     cr_assert_eq(wrong, 0);
     cr_assert_eq(queue.len_bytes, written_bytes - read_bytes);
-    cr_assert_eq(connection_bytes, total_bytes);
+    cr_assert_eq(connection.bytes, total.bytes);
 }
 
 Test(send_queue, packed_data_is_read_in_order)
@@ -52,7 +51,7 @@ Test(send_queue, packed_data_is_read_in_order)
         read_and_check(2048);
     }
     cr_assert_eq(read_bytes, written_bytes);
-    cr_assert_eq(total_bytes, 0);
+    cr_assert_eq(total.bytes, 0);
 }
 
 Test(send_queue, small_messages_share_chunks_and_are_not_split)
@@ -67,8 +66,8 @@ Test(send_queue, small_messages_share_chunks_and_are_not_split)
         chunks++;
     }
     cr_assert_lt(chunks, 20);
-    cr_assert(total_bytes >= written_bytes && total_bytes < written_bytes + 16384);
+    cr_assert(total.bytes >= written_bytes && total.bytes < written_bytes + 16384);
     http_send_queue_clear(&queue);
-    cr_assert_eq(total_bytes, 0);
-    cr_assert_eq(connection_bytes, 0);
+    cr_assert_eq(total.bytes, 0);
+    cr_assert_eq(connection.bytes, 0);
 }

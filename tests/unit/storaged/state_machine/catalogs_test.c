@@ -29,7 +29,11 @@ static void make_example(enum ms_command_kind kind, struct ms_command *out)
     static const struct ms_import demotion = {.floor = 1, .mirror.action = MS_MIRROR_DEMOTE};
     const struct ms_auth_change change = {.action = MS_AUTH_ADD_ROLE,
                                           .name = MS_BYTES_LITERAL("role")};
+    struct ms_tenant_request tenant = {.action = MS_TENANT_ADD,
+                                       .name = MS_BYTES_LITERAL("tenant"),
+                                       .prefix = MS_BYTES_LITERAL("k")};
     static uint8_t body[MS_CHECK_BYTES_MAX];
+    struct ms_wire wire = ms_wire_writer(body, sizeof(body));
 
     memset(out, 0, sizeof(*out));
     out->kind = kind;
@@ -86,6 +90,10 @@ static void make_example(enum ms_command_kind kind, struct ms_command *out)
         return;
     case MS_COMMAND_TIMESTAMP:
         out->time_ms = 5000;
+        return;
+    case MS_COMMAND_TENANT:
+        ms_tenant_request_wire(&wire, &tenant);
+        out->body_bytes = wire.used_bytes;
         return;
     }
     cr_assert_fail("command %d has no example", kind);
