@@ -291,7 +291,7 @@ test-surroundings:
 # Runs real Kubernetes components on each storage engine. T selects scenarios.
 .PHONY: test-kubernetes
 test-kubernetes:
-	@deploy/install-deps.sh build curl iproute2 openssl
+	@deploy/install-deps.sh build curl iproute2 openssl socat
 	@$(MAKE) $(BUILDING) all etcd $(REFERENCE_DIR)
 	@ETCD=$(abspath $(REFERENCE_DIR))/etcd \
 	    tests/kubernetes/run.sh $(BUILD) "memory $(if $(filter 1,$(ROCKSDB)),rocksdb)" $(T)
@@ -464,7 +464,7 @@ $(REFERENCE_DIR):
 	@tests/support/fetch-etcd.sh --unstable $@
 
 # If this program cannot be built, the parts that need it are skipped.
-GO_PARTS := all light plain follower production storm threads go
+GO_PARTS := all light plain follower production storm threads tenants go
 $(BUILD)/tests/bench/go_load: $(wildcard tests/bench/go_load/*.go)
 	-@tests/bench/go_load/build.sh $@
 

@@ -87,6 +87,9 @@ static const uint8_t session_js[] = {
 static const uint8_t store_js[] = {
 #embed "web/store.js"
 };
+static const uint8_t tenants_js[] = {
+#embed "web/tenants.js"
+};
 static const uint8_t timeline_js[] = {
 #embed "web/timeline.js"
 };
@@ -116,16 +119,17 @@ static const uint8_t widgets_js[] = {
 
 const struct console_file console_page = ROW(index, html, HTML);
 const struct console_file console_files[] = {
-    ROW(icon, svg, SVG),       ROW(base, css, CSS),      ROW(screens, css, CSS),
-    ROW(access, js, SCRIPT),   ROW(align, js, SCRIPT),   ROW(api, js, SCRIPT),
-    ROW(app, js, SCRIPT),      ROW(bytes, js, SCRIPT),   ROW(cluster, js, SCRIPT),
-    ROW(detail, js, SCRIPT),   ROW(diff, js, SCRIPT),    ROW(dom, js, SCRIPT),
-    ROW(editor, js, SCRIPT),   ROW(events, js, SCRIPT),  ROW(format, js, SCRIPT),
-    ROW(health, js, SCRIPT),   ROW(hex, js, SCRIPT),     ROW(history, js, SCRIPT),
-    ROW(keys, js, SCRIPT),     ROW(leases, js, SCRIPT),  ROW(login, js, SCRIPT),
-    ROW(metrics, js, SCRIPT),  ROW(monitor, js, SCRIPT), ROW(overview, js, SCRIPT),
-    ROW(plot, js, SCRIPT),     ROW(session, js, SCRIPT), ROW(store, js, SCRIPT),
-    ROW(timeline, js, SCRIPT), ROW(tree, js, SCRIPT),    ROW(usage, js, SCRIPT),
-    ROW(users, js, SCRIPT),    ROW(views, js, SCRIPT),   ROW(widgets, js, SCRIPT),
+    ROW(icon, svg, SVG),      ROW(base, css, CSS),       ROW(screens, css, CSS),
+    ROW(access, js, SCRIPT),  ROW(align, js, SCRIPT),    ROW(api, js, SCRIPT),
+    ROW(app, js, SCRIPT),     ROW(bytes, js, SCRIPT),    ROW(cluster, js, SCRIPT),
+    ROW(detail, js, SCRIPT),  ROW(diff, js, SCRIPT),     ROW(dom, js, SCRIPT),
+    ROW(editor, js, SCRIPT),  ROW(events, js, SCRIPT),   ROW(format, js, SCRIPT),
+    ROW(health, js, SCRIPT),  ROW(hex, js, SCRIPT),      ROW(history, js, SCRIPT),
+    ROW(keys, js, SCRIPT),    ROW(leases, js, SCRIPT),   ROW(login, js, SCRIPT),
+    ROW(metrics, js, SCRIPT), ROW(monitor, js, SCRIPT),  ROW(overview, js, SCRIPT),
+    ROW(plot, js, SCRIPT),    ROW(session, js, SCRIPT),  ROW(store, js, SCRIPT),
+    ROW(tenants, js, SCRIPT), ROW(timeline, js, SCRIPT), ROW(tree, js, SCRIPT),
+    ROW(usage, js, SCRIPT),   ROW(users, js, SCRIPT),    ROW(views, js, SCRIPT),
+    ROW(widgets, js, SCRIPT),
 };
 const size_t console_file_count = sizeof(console_files) / sizeof(console_files[0]);

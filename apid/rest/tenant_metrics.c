@@ -1,5 +1,5 @@
 /*
- * Renders the metrics of the tenants. Their labels reveal names, so only root gets them.
+ * Renders the metrics of the tenants. Labels reveal names, so only root gets more than a summary.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -53,6 +53,34 @@ static void print_all(FILE *out, const struct store *store)
 #undef PRINT
 }
 
+static bool is_nearly_full(const struct ms_tenant *tenant, const struct store_tenant_report *report)
+{
+    const struct ms_tenant_amounts *quota = &tenant->settings.quota;
+
+    return report->used.bytes * 10 >= quota->bytes * 9 ||
+           report->used.keys * 10 >= quota->keys * 9 ||
+           report->used.leases * 10 >= quota->leases * 9;
+}
+
+static void print_summary(FILE *out, const struct store *store)
+{
+    const struct ms_auth *auth = store_auth(store);
+    size_t count;
+
+#define PRINT(name, condition, help)                               \
+    count = 0;                                                     \
+    for (size_t i = 0; i < auth->tenant_count; i++) {              \
+        const struct ms_tenant *tenant = ms_tenants_at(auth, i);   \
+        [[maybe_unused]] const struct store_tenant_report report = \
+            store_report_tenant(store, tenant);                    \
+                                                                   \
+        count += (condition);                                      \
+    }                                                              \
+    (void)fprintf(out, "# HELP %s %s\n# TYPE %s gauge\n%s %zu\n", name, help, name, name, count);
+    MS_TENANT_SUMMARY_CATALOG(PRINT)
+#undef PRINT
+}
+
 struct response tenant_metrics_add(struct store *store, struct http_exchange *exchange,
                                    uint32_t user, struct response metrics)
 {
@@ -63,8 +91,8 @@ struct response tenant_metrics_add(struct store *store, struct http_exchange *ex
     FILE *out;
     bool has_failed;
 
-    if (metrics.status != 200 || user == MS_USER_ANONYMOUS ||
-        !store_authorize(store, user, &root, &denial) || store_auth(store)->tenant_count == 0) {
+    if (metrics.status != 200 || store_auth(store) == NULL ||
+        store_auth(store)->tenant_count == 0) {
         return metrics;
     }
     out = open_memstream(&text, &len_bytes);
@@ -72,7 +100,10 @@ struct response tenant_metrics_add(struct store *store, struct http_exchange *ex
         return response_error(API_ERROR_BUSY);
     }
     (void)fwrite(metrics.body, 1, metrics.body_bytes, out);
-    print_all(out, store);
+    print_summary(out, store);
+    if (user != MS_USER_ANONYMOUS && store_authorize(store, user, &root, &denial)) {
+        print_all(out, store);
+    }
     has_failed = ferror(out) != 0;
     if (fclose(out) != 0 || has_failed) {
         metrics = response_error(API_ERROR_BUSY);

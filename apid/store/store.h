@@ -410,6 +410,7 @@ struct store_tenant_report {
     uint64_t request_ns;
     uint64_t delayed_ns;
     uint64_t rejected;
+    bool is_paced; /* Its puts are being delayed to protect the history. */
 };
 
 /* Returns the report on a tenant. Does not block. */

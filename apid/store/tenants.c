@@ -91,7 +91,8 @@ struct store_tenant_report store_report_tenant(const struct store *store,
     struct store_tenant_report report = {.used = {.bytes = ms_status_get(&status->bytes),
                                                   .keys = ms_status_get(&status->keys),
                                                   .leases = ms_status_get(&status->leases)},
-                                         .history_bytes = ms_status_get(&status->history_bytes)};
+                                         .history_bytes = ms_status_get(&status->history_bytes),
+                                         .is_paced = ms_status_get(&status->is_paced) != 0};
 
     for (size_t i = 0; i < MS_API_WORKERS_MAX; i++) {
         const struct ms_tenant_load *load = &page->apids[i].tenants[tenant->settings.id];

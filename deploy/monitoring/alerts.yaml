@@ -312,6 +312,27 @@ groups:
           description: "The standby in job {{ $labels.job }} has an incomplete copy of its source."
           runbook_url: deploy/docs/troubleshooting.md#the-standby-is-behind
 
+  - name: metastore-tenants
+    rules:
+      - alert: MetastoreTenantNearlyFull
+        expr: max by (job, namespace) (metastore_tenants_nearly_full) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A tenant uses at least 90% of a quota.
+          description: "Such tenants in job {{ $labels.job }}: {{ $value }}. `metastorectl tenant list` names them."
+          runbook_url: deploy/docs/troubleshooting.md#a-tenant-is-full-or-delayed
+
+      # A tenant is delayed in bursts, so single samples miss it.
+      - alert: MetastoreTenantDelayed
+        expr: max by (job, namespace) (max_over_time(metastore_tenants_delayed[5m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: A tenant keeps writing more than its share of the history.
+          description: "Its puts are delayed in job {{ $labels.job }}. `metastorectl status` names it."
+          runbook_url: deploy/docs/troubleshooting.md#a-tenant-is-full-or-delayed
+
   - name: metastore-configuration
     rules:
       - alert: MetastoreCertificateExpiring

@@ -377,6 +377,26 @@ tests:
         eval_time: 30m
         exp_samples: []
 
+  - name: a tenant is delayed briefly and then for long, and another fills up
+    interval: 1m
+    input_series:
+      - series: 'metastore_tenants_delayed{job="db", instance="a"}'
+        values: 1 0x19 1x20 0x20
+      - series: 'metastore_tenants_nearly_full{job="db", instance="a"}'
+        values: 0x49 1x10
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 19m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 36m
+        exp_samples:
+          - {labels: '{alertname="MetastoreTenantDelayed"}', value: 1}
+      - expr: *firing
+        eval_time: 56m
+        exp_samples:
+          - {labels: '{alertname="MetastoreTenantNearlyFull"}', value: 1}
+
   - name: the states diverge, and then no majority remains
     interval: 1m
     input_series:

@@ -281,6 +281,10 @@ const struct ctl_command ctl_commands[] = {
      "password, so it needs a certificate or \"user passwd\". --user is your own login.\n"
      "  metastorectl tenant add blue --tenant-user blue --quota 1GiB\n",
      .run_data = ctl_tenant_add},
+    {{"tenant", "ensure", 1, 1, "tenant ensure NAME",
+      .options = QUOTA_OPTIONS | OPTION(TENANT_PREFIX) | OPTION(TENANT_USER)},
+     "add a tenant, or set its quotas and user if it exists",
+     .run_data = ctl_tenant_ensure},
     {{"tenant", "set", 1, 1, "tenant set NAME", .options = QUOTA_OPTIONS | OPTION(TENANT_USER)},
      "change a tenant's quotas, or add a user",
      .run_data = ctl_tenant_set},

@@ -30,12 +30,14 @@ import single
 import small
 import streams
 import tables
+import tenants
 import threads
 from report import Results, machine, print_columns, print_table, rows_of, write_chart
 from servers import ETCD, BareH2o, Etcd, Metastore, etcd_version
 
 ONE_NODE = {**streams.PARTS, **single.PARTS}
-OTHER_PARTS = {**comparison.PARTS, **growth.PARTS, **security.PARTS, **cluster.PARTS, **small.PARTS, **floods.PARTS}
+OTHER_PARTS = {**comparison.PARTS, **growth.PARTS, **security.PARTS, **cluster.PARTS, **small.PARTS, **floods.PARTS,
+               **tenants.PARTS}
 GOALS = single.with_cpu({**single.GOALS, **streams.GOALS, **security.GOALS, **cluster.GOALS})
 
 
@@ -114,6 +116,7 @@ def parse_arguments():
     parser.add_argument("--watches", type=int, default=single.MILLION,
                         help="number of idle watches for the part watch")
     parser.add_argument("--minutes", type=int, default=60, help="duration of the part small")
+    parser.add_argument("--tenants", type=int, default=100, help="number of tenants for the part tenants")
     parser.add_argument("--rows", default="*", help="comma-separated globs that select rows of the part growth")
     parser.add_argument("--scale", type=float, default=1, help="factor for the sizes of the part growth")
     args = parser.parse_args()
@@ -127,8 +130,8 @@ def parse_arguments():
     args.parts = names if args.parts == "all" else args.parts.split(",")
     if unknown := [part for part in args.parts if part not in names]:
         parser.error(f"there is no part {unknown[0]!r}; choose from {','.join(names)}")
-    if min(args.rounds, args.seconds, args.keys, args.watches, args.minutes) < 1:
-        parser.error("--rounds, --seconds, --keys, --watches and --minutes must be positive")
+    if min(args.rounds, args.seconds, args.keys, args.watches, args.minutes, args.tenants) < 1:
+        parser.error("--rounds, --seconds, --keys, --watches, --minutes and --tenants must be positive")
     if not 1 <= args.sample_pages <= max(1, args.keys // 5000):
         parser.error("--sample-pages must be positive, and must leave at least 10 pages of 500 keys")
     if os.environ.get("ETCD") and not ETCD:

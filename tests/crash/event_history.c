@@ -135,7 +135,7 @@ static enum result report_mismatch(const struct event_history_watch *watch, size
 }
 
 static enum result verify_one(struct event_history *event_history,
-                              const struct event_history_watch *watch)
+                              const struct event_history_watch *watch, uint64_t unwatched)
 {
     const struct watcher *watcher = &watch->watcher;
     size_t position = 0;
@@ -143,7 +143,8 @@ static enum result verify_one(struct event_history *event_history,
     for (uint64_t at = watcher->from; at <= watcher->through; at++) {
         const struct event_history_revision *revision = revision_of(event_history, at);
 
-        if (revision->events == NULL && at >= FIRST_WRITE) {
+        if (revision->events == NULL && at >= FIRST_WRITE &&
+            (!sees_all(watcher) || unwatched-- == 0)) {
             return sees_all(watcher) ? report_mismatch(watch, position, "an event", at) : UNKNOWN;
         }
         for (size_t i = 0; i < revision->count; i++) {
@@ -165,12 +166,14 @@ static enum result verify_one(struct event_history *event_history,
 
 bool event_history_verify(struct event_history *event_history)
 {
+    const uint64_t unwatched =
+        event_history->count_unwatched != NULL ? event_history->count_unwatched() : 0;
     size_t results[RESULTS] = {0};
     size_t events = 0;
 
     while (event_history->watches != NULL) {
         struct event_history_watch *watch = event_history->watches;
-        const enum result result = verify_one(event_history, watch);
+        const enum result result = verify_one(event_history, watch, unwatched);
 
         results[result]++;
         events += result == MATCH ? watch->watcher.count : 0;

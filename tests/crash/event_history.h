@@ -10,6 +10,7 @@
 #define METASTORE_TESTS_CRASH_EVENT_HISTORY_H
 
 #include <stddef.h>
+#include <stdint.h>
 
 struct watcher;
 
@@ -18,6 +19,8 @@ struct event_history {
     struct event_history_revision *revisions; /* The reference events, indexed by revision. */
     size_t revision_capacity;
     struct event_history_watch *watches; /* Linked list of the recorded watches, newest first. */
+    /* If set, returns how many revisions have changed only keys that do not start with "/". */
+    uint64_t (*count_unwatched)(void);
 };
 
 /* Records the events that the watcher has seen up to revision watcher->through. */

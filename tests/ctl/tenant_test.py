@@ -48,6 +48,13 @@ class Definition(TenantCase):
         self.enable()
         self.assertIn("cluster version", self.rejection("tenant", "add", "blue"))
 
+    def test_a_declaration_can_be_repeated(self):
+        self.start()
+        for keys in 5, 5, 7:
+            self.root("tenant", "ensure", "blue", "--keys", str(keys), "--tenant-user", "blue")
+            self.assertEqual(self.tenants()["blue"]["quota_keys"], keys)
+        self.assertIn("another prefix", self.rejection("tenant", "ensure", "blue", "--prefix", "/other/"))
+
     def set_up_as_kamaji_does(self, name):
         self.call("auth/user/add", ROOT, name=name, password="secret")
         self.call("auth/role/add", ROOT, name=name)
@@ -97,6 +104,7 @@ class Quota(TenantCase):
             self.put(BLUE, "/blue/a", "x" * (size + 1001), 429)
             self.put(GREEN, "/green/key", "x" * 20000)
             self.assertNotIn("alarms", self.call("maintenance/alarm", ROOT))
+            self.assertIn(b"\nmetastore_tenants_nearly_full 1\n", self.send("GET", "/metrics"))
             status = self.call("maintenance/status", BLUE)
             self.assertEqual((status["dbSize"], status["dbSizeQuota"]), ("11000", "10000"))
             self.put(ROOT, "/blue/root")
@@ -229,6 +237,7 @@ class Isolation(TenantCase):
         self.assertNotIn("delayed_tenant", self.call("admin/status", GREEN)["node"]["history"])
         self.assertGreater(self.tenant_metric("delayed_seconds_total", "blue"), 1)
         self.assertEqual(self.tenant_metric("delayed_seconds_total", "green"), 0)
+        self.assertIn(b"\nmetastore_tenants_delayed 1\n", self.send("GET", "/metrics"))
         self.call("kv/deleterange", BLUE, key=b64("/blue/key"))
 
     def test_unread_watches_stall_only_their_own_tenant(self):

@@ -73,6 +73,9 @@ static int print_metrics(void)
 #define PRINT_METRIC(name, type, value, help) \
     (void)printf("# HELP %s %s\n# TYPE %s %s\n%s{tenant=\"a\"} 0\n", name, help, name, type, name);
     MS_TENANT_METRIC_CATALOG(PRINT_METRIC)
+#define PRINT_SUMMARY(name, condition, help) \
+    (void)printf("# HELP %s %s\n# TYPE %s gauge\n%s 0\n", name, help, name, name);
+    MS_TENANT_SUMMARY_CATALOG(PRINT_SUMMARY)
     return len_bytes >= sizeof(text) || fputs(text, stdout) == EOF;
 }
 

@@ -71,11 +71,11 @@ def wait_for(what, condition, seconds=60):
 class ApiClient:
     """A client of kube-apiserver."""
 
-    def __init__(self, host, tls, headers=None):
-        self.host, self.tls, self.headers = host, tls, headers or {}
+    def __init__(self, host, tls, headers=None, port=6443):
+        self.host, self.tls, self.headers, self.port = host, tls, headers or {}, port
 
     def send(self, method, path, body=None, content_type="application/json"):
-        connection = http.client.HTTPSConnection(self.host, 6443, context=self.tls, timeout=30)
+        connection = http.client.HTTPSConnection(self.host, self.port, context=self.tls, timeout=30)
         connection.request(method, path, body and json.dumps(body), self.headers | {"Content-Type": content_type})
         return connection.getresponse()
 

@@ -14,6 +14,7 @@ import {account, askToLogIn} from './login.js';
 import {monitor, nameOf} from './monitor.js';
 import {openOverview} from './overview.js';
 import {session} from './session.js';
+import {openTenants} from './tenants.js';
 import {openUsage} from './usage.js';
 import {openUsers} from './users.js';
 import {badge, icon, notice, toast} from './widgets.js';
@@ -30,6 +31,7 @@ const SCREENS = [
     {name: 'usage', title: 'Usage', icon: 'usage', open: openUsage},
     {name: 'cluster', title: 'Cluster', icon: 'cluster', open: openCluster},
     {name: 'events', title: 'Events', icon: 'events', open: openEvents},
+    {name: 'tenants', title: 'Tenants', icon: 'tenants', open: openTenants},
     {name: 'users', title: 'Users', icon: 'user', open: openUsers},
 ];
 

@@ -16,6 +16,7 @@ const ICONS = {
     clock: 'M14 8A6 6 0 1 1 2 8a6 6 0 0 1 12 0M8 5v3l2 1.5',
     events: 'M5.5 3.5H14M5.5 8H14M5.5 12.5H14M2 3.5h.5M2 8h.5M2 12.5h.5',
     usage: 'M2 3.5h12M2 8h8M2 12.5h4',
+    tenants: 'M2 2h5v5H2zM9 2h5v5H9zM2 9h5v5H2zM9 9h5v5H9z',
     plus: 'M8 3v10M3 8h10',
     cross: 'm4 4 8 8m0-8-8 8',
     theme: 'M14 9.5A6.2 6.2 0 1 1 6.5 2 5.5 5.5 0 0 0 14 9.5',

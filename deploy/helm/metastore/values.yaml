@@ -87,6 +87,14 @@ auth:
     # The default is etcd-root-password.
     existingSecretPasswordKey: ""
 
+# A Job creates or updates these tenants. It needs auth.rbac. Removing a value removes no tenant.
+tenants:
+  # For example: {auto: true, quota: 512MiB, keys: 200000, leases: 10000}
+  defaults: {}
+  # By name. For example: {blue: {user: blue, quota: 1GiB}}. An entry may also have prefix, keys and
+  # leases.
+  declared: {}
+
 # Each Secret needs the entries tls.crt, tls.key and ca.crt.
 tls:
   client:

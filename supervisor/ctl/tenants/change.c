@@ -35,18 +35,48 @@ static int check_names(const struct command_context *ctx, struct ms_err *err)
                                            : auth_check_names(ctx, 1, err);
 }
 
-int ctl_tenant_add(struct command_context *ctx, struct ms_err *err)
+/* Gives the tenant that `request` could not add its quotas and its user. */
+static int update(struct command_context *ctx, struct v3_change_tenant_request request,
+                  struct ms_err *err)
+{
+    const struct v3_tenant *tenant = NULL;
+
+    MS_TRY(tenant_find(&ctx->client, request.name, &tenant, err));
+    if (!ms_bytes_equal(tenant->prefix, request.prefix)) {
+        return ms_err_set(err, MS_EINVAL, 0, "the tenant exists with another prefix");
+    }
+    request.action = V3_TENANT_SET_TENANT;
+    request.prefix = (struct ms_bytes){0};
+    MS_TRY(tenant_change(&ctx->client, CLIENT_IDEMPOTENT, &request, err));
+    return auth_report(ctx, "Tenant % updated", &request.name, err);
+}
+
+static int add(struct command_context *ctx, bool may_exist, struct ms_err *err)
 {
     struct v3_change_tenant_request request = request_of(ctx->arguments, V3_TENANT_ADD_TENANT);
     const char *prefix = ctx->arguments->text[OPTION_TENANT_PREFIX];
     char usual[MS_AUTH_NAME_BYTES_MAX + sizeof("//")];
+    int rc;
 
     MS_TRY(check_names(ctx, err));
     (void)snprintf(usual, sizeof(usual), "/%s/", ctx->arguments->operands[0]);
     request.prefix = ms_bytes_of_text(prefix != NULL ? prefix : usual);
-    MS_TRY(tenant_change(&ctx->client, CLIENT_ONCE, &request, err));
+    rc = tenant_change(&ctx->client, may_exist ? CLIENT_IDEMPOTENT : CLIENT_ONCE, &request, err);
+    if (rc != MS_OK) {
+        return rc == MS_EEXIST && may_exist ? update(ctx, request, err) : rc;
+    }
     return auth_report(ctx, "Tenant % created with the prefix %",
                        (const struct ms_bytes[]){request.name, request.prefix}, err);
+}
+
+int ctl_tenant_add(struct command_context *ctx, struct ms_err *err)
+{
+    return add(ctx, false, err);
+}
+
+int ctl_tenant_ensure(struct command_context *ctx, struct ms_err *err)
+{
+    return add(ctx, true, err);
 }
 
 int ctl_tenant_set(struct command_context *ctx, struct ms_err *err)

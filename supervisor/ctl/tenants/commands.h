@@ -9,6 +9,9 @@
 /* Runs `tenant add`: creates a tenant. */
 data_command_fn ctl_tenant_add;
 
+/* Runs `tenant ensure`: creates a tenant, or changes it if it exists. */
+data_command_fn ctl_tenant_ensure;
+
 /* Runs `tenant set`: changes a tenant's quotas, or gives it another user. */
 data_command_fn ctl_tenant_set;
 

@@ -4,6 +4,7 @@
 //
 // The options and the protocol on stdin and stdout are those of ../grpc_load.c, as are the first four
 // workloads. production.go and follower.go have the others.
+// tenants.go describes four more, which have a protocol of their own.
 // With a rate, a workload runs until the next line on stdin.
 // Any error exits the program with status 1.
 package main
@@ -302,6 +303,10 @@ func main() {
 	}
 	if *tlsDir != "" {
 		tlsConfig = loadTLS()
+	}
+	if run, found := tenantWorkloads[os.Args[1]]; found {
+		run()
+		return
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	defer time.AfterFunc(time.Duration(*seconds)*time.Second+timeout, cancel).Stop()

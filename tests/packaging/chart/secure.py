@@ -2,6 +2,7 @@
 
 cert-manager does not run. Instead, issue() creates the Secret of each Certificate with openssl.
 """
+import json
 import os
 import ssl
 import subprocess
@@ -111,6 +112,20 @@ def restore_with_existing_secrets():
         "backup": VALUES["backup"] | {"certificateSecret": f"{NAME}-backup-tls"}})
 
 
+def declare_tenants():
+    def quotas():
+        rows = metastorectl("--user=root", "--password-file=-", "--json", "tenant", "list", stdin=PASSWORD + "\n")
+        return {row["name"]: row["quota_keys"] for row in map(json.loads, rows.splitlines())}
+
+    before = members()
+    for keys in 5, 2000000:
+        upgrade("tenants.defaults.keys=7,tenants.defaults.auto=true,tenants.declared.green.quota=1GiB",
+                f"tenants.declared.blue.user=blue,tenants.declared.blue.keys={keys}")
+        wait_for("the tenants exist", lambda keys=keys: quotas() == {"blue": keys, "green": 7})
+    assert members() == before
+    return "no restart; " + verify()
+
+
 def switch_to_a_cluster_key():
     for setting in ("clusterKey.enabled=true", "tls.peer.enabled=false,tls.peer.existingSecret="):
         helm("upgrade", NAME, CHART, "--reuse-values", f"--set={setting}")
@@ -121,4 +136,4 @@ def switch_to_a_cluster_key():
 
 main(startup, bootstrap_three, clients_need_a_certificate, enable_authentication, (scale_to, 5), (scale_to, 3),
      (lose_the_volume_of_pod, 1), renew_the_certificates, restart_one_by_one, back_up_three_times_and_keep_two,
-     back_up_with_a_password, restore_with_existing_secrets, switch_to_a_cluster_key, (scale_to, 1))
+     back_up_with_a_password, restore_with_existing_secrets, declare_tenants, switch_to_a_cluster_key, (scale_to, 1))

@@ -146,7 +146,7 @@ static void start_node(int host)
                                  !config.has_zones ? ""
                                  : host % 2 == 0   ? "--zone east"
                                                    : "--zone west",
-                                 machine->cluster_options, machine->backends, config.options,
+                                 config.options, machine->backends, machine->cluster_options,
                                  has_backups ? "--backup-dir " CONFIG_BACKUP_DIR
                                                " --backup-interval 20s --backup-archive-interval 5s"
                                              : "",

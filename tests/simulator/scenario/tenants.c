@@ -1,5 +1,6 @@
 #include "tests/simulator/scenario/tenants.h"
 
+#include "common/kv/tenant.h"
 #include "storaged/state_machine/history_size.h"
 #include "supervisor/ctl/client/scan.h"
 #include "tests/simulator/scenario/copies.h"
@@ -258,6 +259,21 @@ void tenants_finish(void)
     task_note("count: %u rejections for a quota", rejections);
 }
 
+uint64_t tenants_count_announcements(void)
+{
+    const struct v3_range_request request = {.key = ms_bytes_of_text(MS_TENANT_COMPACT_KEY)};
+    const struct v3_range_response *response;
+    struct client client;
+    uint64_t count;
+
+    rpc_init(&client, machine_hosts(ROLE_VOTER), "root");
+    response = rpc_call(&client, V3_CALL_RANGE, &request);
+    check_that(response != NULL, "cannot read " MS_TENANT_COMPACT_KEY);
+    count = response->kvs.count > 0 ? (uint64_t)response->kvs.items[0].version : 0;
+    client_fini(&client);
+    return count;
+}
+
 /* ---- steps ---- */
 
 bool tenants_remove(struct step *step)
@@ -321,7 +337,7 @@ bool tenants_move(struct step *step)
     if (!tenants[GREEDY].exists) {
         return false;
     }
-    start_spare("", &root);
+    start_spare("--history-retention 1h", &root);
     revision = put(&root, "/modest/0", 1);
     is_exported = RPC_CTL(step->hosts, "tenant export greedy >%s", EXPORT_FILE) &&
                   !disk_files_was_diverged(began_ms);

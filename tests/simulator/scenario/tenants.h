@@ -16,6 +16,9 @@ void tenants_finish(void);
 /* Checks that a host's counters equal a recount, and are within the quotas. */
 void tenants_recount(int host);
 
+/* Returns how often the leaders have written the compaction revision for the tenants. */
+uint64_t tenants_count_announcements(void);
+
 /* Ends the greedy tenant and leaves its keys. Its client then creates it again. */
 bool tenants_remove(struct step *step);
 

@@ -164,5 +164,6 @@ void workload_finish(void)
     check_history(&connection);
     connection_fini(&connection);
     lease_holders_join(holders);
+    watchers.event_history.count_unwatched = tenants_count_announcements;
     check_that(watchers_verify(&watchers, position), "a watch delivered the wrong events");
 }

@@ -261,6 +261,6 @@ s3-ca: {secret: {{ quote . }}, keys: [ca.crt]}
 
 {{/* Changes if an upgrade may restart the pods. It has no secret in it, because anyone may read it. */}}
 {{- define "metastore.valuesChecksum" -}}
-{{- $values := omit .Values "auth" "bootstrap" "global" "pdb" "persistence" "podDisruptionBudget" "replicaCount" -}}
+{{- $values := omit .Values "auth" "bootstrap" "global" "pdb" "persistence" "podDisruptionBudget" "replicaCount" "tenants" -}}
 {{- list .Chart.Version $values .RootPassword ((.Values.global).imageRegistry) | toJson | sha256sum -}}
 {{- end }}

@@ -12,7 +12,7 @@
 {{- if and $tls.peer.enabled (not $tls.peer.existingSecret) }}
 {{- $_ := set $certificates "peer" (dict "dnsNames" (list (print "*." (include "metastore.domain" .)))) }}
 {{- end }}
-{{- if and .Values.backup.enabled $tls.client.requireCertificate (not .Values.backup.certificateSecret) }}
+{{- if and (or .Values.backup.enabled (.Values.tenants).defaults (.Values.tenants).declared) $tls.client.requireCertificate (not .Values.backup.certificateSecret) }}
 {{- $_ := set $certificates "backup" (dict "commonName" "backup") }}
 {{- end }}
 

@@ -33,6 +33,7 @@ spec:
       from:
         - podSelector: {matchLabels: {{ dict (print $name "-client") "true" | toJson }}}
         - podSelector: {matchLabels: {{ include "metastore.selectorLabels" (list . "backup") | fromYaml | toJson }}}
+        - podSelector: {matchLabels: {{ include "metastore.selectorLabels" (list . "tenants") | fromYaml | toJson }}}
         {{- with $policy.ingressNSMatchLabels }}
         - namespaceSelector: {{ include "metastore.labelSelector" . }}
           podSelector: {{ include "metastore.labelSelector" $policy.ingressNSPodMatchLabels }}

@@ -12,7 +12,7 @@
   jobPodAnnotations jobPodLabels livenessProbe logFormat logLevel nameOverride nodeSelector persistence
   podAnnotations podDisruptionBudget podLabels podSecurityContext priorityClassName readinessProbe replicaCount
   resources restore securityContext service serviceAccountName serviceMonitor shutdownDelaySeconds
-  startupProbe storage terminationGracePeriodSeconds tls tolerations topologySpreadConstraints` -1 }}
+  startupProbe storage tenants terminationGracePeriodSeconds tls tolerations topologySpreadConstraints` -1 }}
 {{- $known = concat $known .Bitnami.converted .Bitnami.ignored (keys .Bitnami.fixed) }}
 {{- range .Bitnami.rejected }}{{ $known = concat $known . }}{{ end }}
 {{- range keys .Values }}

@@ -70,6 +70,15 @@ static struct retention_decision decide_after(uint64_t elapsed_ms)
     return decision;
 }
 
+Test(retention, revisions_that_an_import_has_skipped_do_not_count)
+{
+    overwrite(99, 1);
+    input.revision += 1000000;
+    input.skipped_revisions = 1000000;
+    (void)decide_after(0);
+    cr_assert_eq(decide_after(PERIOD_MS).revision, 90);
+}
+
 Test(retention, history_stays_for_the_period_and_the_count)
 {
     overwrite(99, 1);

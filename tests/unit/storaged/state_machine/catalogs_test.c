@@ -114,11 +114,33 @@ static void prepare(struct machine *m, const struct engine_kind *engine)
     }
 }
 
+static void enable_auth(struct machine *m)
+{
+    const struct ms_bytes root = MS_BYTES_LITERAL("root");
+    const struct ms_auth_change changes[] = {{MS_AUTH_ADD_USER, .name = root},
+                                             {MS_AUTH_GRANT_ROLE, .name = root, .argument = root},
+                                             {.action = MS_AUTH_ENABLE}};
+    uint8_t body[64];
+
+    for (size_t i = 0; i < sizeof(changes) / sizeof(changes[0]); i++) {
+        ms_auth_change_encode(&changes[i], body);
+        (void)fixture_apply(
+            m->engine, m->apply,
+            &(struct ms_command){.kind = MS_COMMAND_AUTH,
+                                 .body = body,
+                                 .body_bytes = ms_auth_change_encoded_bytes(&changes[i])});
+    }
+}
+
 static enum ms_result_code apply_example(struct machine *m, enum ms_command_kind kind)
 {
     struct ms_command command;
 
+    if (kind == MS_COMMAND_TENANT) {
+        enable_auth(m);
+    }
     make_example(kind, &command);
+    command.user = MS_USER_SYSTEM;
     command.id.seq = ++m->seq;
     return fixture_apply(m->engine, m->apply, &command).code;
 }
