@@ -122,7 +122,9 @@ def one_is_restored():
     kubectl("restored", "delete", "configmaps", "--all")
     kubectl("moved", "create", "configmap", "kept")
     version = api.version(MAPS)
-    restore = command(SOURCE, "tenant", "restore", "restored", f"--to-time={when}", "--skip-changed")
+    restore = command(SOURCE, "tenant", "restore", "restored", "--skip-changed")
+    revision = json.loads(run(*restore, f"--to-time={when}", "--dry-run", "--json").splitlines()[-1])["to_revision"]
+    restore.append(f"--to-revision={revision}")
     run(*restore, "--confirm", run(*restore, "--dry-run", "--output=raw").strip())
     assert sorted(api.watch(MAPS, version, len(before))) == [("ADDED", name) for name in before]
     assert "kept" in apis["moved"].names(MAPS)
