@@ -54,9 +54,10 @@ static void check_write(struct http_connection *connection, struct ms_instant no
 
 /*
  * Closes connections that take too long to negotiate a protocol, and shuts down those that received
- * a TLS alert. Measures the untrusted connections.
+ * a TLS alert. Measures the untrusted connections. Marks the protocols that have a connection.
  */
-static void check_sockets(const struct http_server *server, struct ms_instant now)
+static void check_sockets(const struct http_server *server, struct ms_instant now,
+                          bool is_used[static HTTP_PROTOCOL_COUNT])
 {
     struct ms_queue_node *node = ms_queue_first(&server->connections);
 
@@ -64,6 +65,9 @@ static void check_sockets(const struct http_server *server, struct ms_instant no
         struct http_connection *connection = MS_CONTAINER_OF(node, struct http_connection, node);
 
         node = ms_queue_next(&server->connections, node);
+        for (size_t i = 0; i < HTTP_PROTOCOL_COUNT; i++) {
+            is_used[i] |= connection->protocol == server->protocols[i];
+        }
         if (untrusted_is_limited(connection)) {
             untrusted_measure(connection);
         }
@@ -110,10 +114,13 @@ static bool check_all(struct http_server *server, struct ms_instant now)
 {
     const size_t max_bytes = server->options.bodies_max;
     struct http_usage usage = {.at = now};
+    bool is_used[HTTP_PROTOCOL_COUNT] = {};
 
-    check_sockets(server, now);
+    check_sockets(server, now, is_used);
     for (size_t i = 0; i < HTTP_PROTOCOL_COUNT; i++) {
-        server->protocols[i]->check_all(server, &usage);
+        if (is_used[i]) {
+            server->protocols[i]->check_all(server, &usage);
+        }
     }
     enforce_memory_limit(server, &usage, max_bytes / 2, SLOW_AFTER_MS);
     enforce_memory_limit(server, &usage, max_bytes, 0);

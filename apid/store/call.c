@@ -49,6 +49,7 @@ bool call_begin(struct store *store, struct store_call *call, const struct store
     call->store = store;
     call->kind = kind;
     call->bytes = bytes;
+    call->write_cost = 0;
     store->calls_bytes += bytes;
     store->calls_by_flow[call->flow]++;
     if (call->tenant != 0) {
@@ -78,6 +79,7 @@ void call_unlink(struct store_call *call)
     if (call->tenant != 0) {
         store->tenants[call->tenant].calls_bytes -= call->bytes;
         store->tenants[call->tenant].read_cost -= call->read_cost;
+        tenants_set_write_cost(call, 0);
         tenants_end_delay(call);
     }
     call->store = NULL;

@@ -82,13 +82,27 @@ struct holds {
 #define TENANT_READ_WINDOW 256
 #define TENANT_SCAN_COST   32
 
+/*
+ * While other tenants write too, a tenant's writes wait while those in progress cost this much, in
+ * the units of the fair queue. That leaves the others space in its window, and a short log.
+ */
+#define TENANT_WRITE_WINDOW (FAIR_QUEUE_WINDOW / 8)
+
+/* What the calls in a queue of a tenant wait for. */
+enum tenant_queue {
+    TENANT_READS,  /* its window for reads */
+    TENANT_WRITES, /* its window for writes */
+    TENANT_PACED,  /* the end of a delay by storaged/space/pacer.h */
+    TENANT_QUEUES
+};
+
 /* The pending calls of one tenant. Its queues are valid only while `node` is linked. */
 struct store_tenant {
     size_t calls_bytes;
     size_t read_cost;
+    size_t write_cost;
     struct ms_queue_node node; /* in store.delayed_tenants */
-    struct ms_queue reads;     /* those beyond the window */
-    struct ms_queue puts;      /* those that storaged/space/pacer.h holds back */
+    struct ms_queue queues[TENANT_QUEUES];
 };
 
 struct store {
@@ -203,11 +217,11 @@ static inline uint16_t tenants_id_of(struct store *store, uint32_t user)
                                         : 0;
 }
 
-/* Returns true while a tenant's puts must wait, to protect the history. */
-bool tenants_is_paced(const struct store *store, uint32_t id);
+/* Returns true if a new call must wait in a queue of its tenant. */
+bool tenants_must_wait(const struct store *store, uint32_t id, enum tenant_queue queue);
 
-/* Returns true if a tenant's read must wait in its queue. */
-bool tenants_delays_reads(const struct store *store, uint32_t id);
+/* Sets what a pending call takes of its tenant's window for writes. */
+void tenants_set_write_cost(struct store_call *call, uint32_t cost);
 
 /* Notes that a call waits for its turn from now on, unless it already does or has no tenant. */
 void tenants_begin_delay(struct store_call *call);
@@ -215,11 +229,11 @@ void tenants_begin_delay(struct store_call *call);
 /* Counts the time since tenants_begin_delay(), if that has been called. */
 void tenants_end_delay(struct store_call *call);
 
-/* Appends a pending call to its tenant's queue of puts, or else of reads. */
-void tenants_hold(struct store_call *call, bool is_put);
+/* Appends a pending call to a queue of its tenant. */
+void tenants_hold(struct store_call *call, enum tenant_queue queue);
 
 /* Takes the calls whose turn has come out of their queues, and passes them to their callback. */
-void tenants_release(struct store *store, void (*on_put)(struct store_call *call),
+void tenants_release(struct store *store, void (*on_write)(struct store_call *call),
                      void (*on_read)(struct store_call *call));
 
 /* Returns the milliseconds until tenants_release() may have work to do, or -1. */

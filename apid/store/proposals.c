@@ -180,7 +180,7 @@ static void set_share(const struct store *store, struct store_proposal *proposal
 static bool is_paced(const struct store *store, const struct store_proposal *proposal)
 {
     return proposal->admission.quota_bytes >= QUOTA_PUT_BYTES && proposal->on_overdue == NULL &&
-           tenants_is_paced(store, proposal->call.tenant);
+           tenants_must_wait(store, proposal->call.tenant, TENANT_PACED);
 }
 
 static void admit(struct store *store, struct fair_item *share)
@@ -190,7 +190,8 @@ static void admit(struct store *store, struct fair_item *share)
     if (proposal->call.tenant != 0) {
         if (is_paced(store, proposal)) {
             fair_queue_remove(&store->shares, share);
-            tenants_hold(&proposal->call, true);
+            tenants_set_write_cost(&proposal->call, 0);
+            tenants_hold(&proposal->call, TENANT_PACED);
             return;
         }
         tenants_end_delay(&proposal->call);
@@ -204,6 +205,9 @@ void proposals_enqueue(struct store_call *call)
     struct store_proposal *proposal = (struct store_proposal *)call;
 
     set_share(call->store, proposal);
+    if (call->tenant != 0) {
+        tenants_set_write_cost(call, proposal->share.cost);
+    }
     if (fair_queue_add(&call->store->shares, &proposal->share)) {
         admit(call->store, &proposal->share);
     } else {
@@ -249,6 +253,12 @@ static void start(struct store *store, struct store_call *call)
         return;
     }
     store->proposal_count++;
+    if (call->tenant != 0 && !proposal->admission.is_urgent && proposal->on_overdue == NULL &&
+        tenants_must_wait(store, call->tenant, TENANT_WRITES)) {
+        proposal->share = (struct fair_item){0};
+        tenants_hold(call, TENANT_WRITES);
+        return;
+    }
     proposals_enqueue(call);
     proposals_send(store);
 }

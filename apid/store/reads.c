@@ -332,14 +332,14 @@ static void start(struct store *store, struct store_call *call)
     store_trace_begin_call(call->trace, STORE_STAGE_EXECUTION);
     call->tenant = tenants_id_of(store, req->user);
     call->read_cost = call->tenant != 0 ? cost_of(req) : 0;
-    if (call->read_cost == 0 || !tenants_delays_reads(store, call->tenant)) {
+    if (call->read_cost == 0 || !tenants_must_wait(store, call->tenant, TENANT_READS)) {
         run(store, call);
         return;
     }
     call->read_cost = 0;
     if (call_begin(store, call, &reads_kind, 0)) {
         call_extend(call, req->scan_deadline);
-        tenants_hold(call, false);
+        tenants_hold(call, TENANT_READS);
     }
 }
 

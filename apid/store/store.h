@@ -137,8 +137,9 @@ struct store_call {
      */
     bool waits_for_leader;
     /* The remaining fields are private to the store. */
-    uint16_t tenant;   /* the ID of the user's tenant, or 0 */
-    uint8_t read_cost; /* what the call takes of its tenant's window for reads */
+    uint16_t tenant;     /* the ID of the user's tenant, or 0 */
+    uint8_t read_cost;   /* what the call takes of its tenant's window for reads, */
+    uint32_t write_cost; /* and of that for writes */
     /* linked while the call waits for a leader, or in a queue of its tenant */
     struct ms_queue_node parked;
     struct ms_instant delayed_at; /* since when a tenant's call waits for its turn, or 0 */

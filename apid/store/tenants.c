@@ -112,18 +112,36 @@ struct store_tenant_report store_report_tenant(const struct store *store,
 
 /* ---- queues ---- */
 
-bool tenants_is_paced(const struct store *store, uint32_t id)
+static bool is_open(const struct store *store, uint32_t id, enum tenant_queue queue)
 {
-    return ms_tenants_by_id(&store->auth, id) != NULL &&
-           ms_status_get(&store->options.status_page->storaged.tenants[id].is_paced) != 0;
+    const struct ms_tenant_status *status = &store->options.status_page->storaged.tenants[id];
+    const struct store_tenant *tenant = &store->tenants[id];
+
+    if (queue == TENANT_READS) {
+        return tenant->read_cost < TENANT_READ_WINDOW;
+    }
+    if (queue == TENANT_WRITES) {
+        return tenant->write_cost < TENANT_WRITE_WINDOW || ms_status_get(&status->has_rivals) == 0;
+    }
+    return ms_status_get(&status->is_paced) == 0 || ms_tenants_by_id(&store->auth, id) == NULL;
 }
 
-bool tenants_delays_reads(const struct store *store, uint32_t id)
+bool tenants_must_wait(const struct store *store, uint32_t id, enum tenant_queue queue)
 {
     const struct store_tenant *tenant = &store->tenants[id];
 
-    return tenant->read_cost >= TENANT_READ_WINDOW ||
-           (ms_queue_is_linked(&tenant->node) && !ms_queue_is_empty(&tenant->reads));
+    /* Paced puts return through the fair queue, and must then pass those that are still held. */
+    return !is_open(store, id, queue) ||
+           (queue != TENANT_PACED && ms_queue_is_linked(&tenant->node) &&
+            !ms_queue_is_empty(&tenant->queues[queue]));
+}
+
+void tenants_set_write_cost(struct store_call *call, uint32_t cost)
+{
+    struct store_tenant *tenant = &call->store->tenants[call->tenant];
+
+    tenant->write_cost = tenant->write_cost - call->write_cost + cost;
+    call->write_cost = cost;
 }
 
 void tenants_begin_delay(struct store_call *call)
@@ -142,17 +160,18 @@ void tenants_end_delay(struct store_call *call)
     }
 }
 
-void tenants_hold(struct store_call *call, bool is_put)
+void tenants_hold(struct store_call *call, enum tenant_queue queue)
 {
     struct store_tenant *tenant = &call->store->tenants[call->tenant];
 
     if (!ms_queue_is_linked(&tenant->node)) {
-        ms_queue_init(&tenant->reads);
-        ms_queue_init(&tenant->puts);
+        for (int i = 0; i < TENANT_QUEUES; i++) {
+            ms_queue_init(&tenant->queues[i]);
+        }
         ms_queue_append(&call->store->delayed_tenants, &tenant->node);
     }
     tenants_begin_delay(call);
-    ms_queue_append(is_put ? &tenant->puts : &tenant->reads, &call->parked);
+    ms_queue_append(&tenant->queues[queue], &call->parked);
 }
 
 static struct store_call *take(struct ms_queue *queue)
@@ -163,29 +182,35 @@ static struct store_call *take(struct ms_queue *queue)
     return call;
 }
 
-static bool may_read(const struct store_tenant *tenant)
+static bool is_due(const struct store *store, const struct store_tenant *tenant,
+                   enum tenant_queue queue)
 {
-    return !ms_queue_is_empty(&tenant->reads) && tenant->read_cost < TENANT_READ_WINDOW;
+    const uint32_t id = (uint32_t)(tenant - store->tenants);
+
+    return !ms_queue_is_empty(&tenant->queues[queue]) && is_open(store, id, queue) &&
+           (queue != TENANT_PACED || is_open(store, id, TENANT_WRITES));
 }
 
-void tenants_release(struct store *store, void (*on_put)(struct store_call *call),
+void tenants_release(struct store *store, void (*on_write)(struct store_call *call),
                      void (*on_read)(struct store_call *call))
 {
     struct ms_queue_node *node = ms_queue_first(&store->delayed_tenants);
 
     while (node != NULL) {
         struct store_tenant *tenant = MS_CONTAINER_OF(node, struct store_tenant, node);
+        bool is_empty = true;
 
-        while (!ms_queue_is_empty(&tenant->puts) &&
-               !tenants_is_paced(store, (uint32_t)(tenant - store->tenants))) {
-            on_put(take(&tenant->puts));
+        for (int queue = TENANT_QUEUES - 1; queue >= 0; queue--) {
+            /* A call can end at once and leave its window empty, so their number needs a limit. */
+            for (int i = 0; i < TENANT_READ_WINDOW && is_due(store, tenant, queue); i++) {
+                (queue == TENANT_READS ? on_read : on_write)(take(&tenant->queues[queue]));
+            }
         }
-        /* A read can end at once and leave the window empty, so their number needs a limit too. */
-        for (int i = 0; i < TENANT_READ_WINDOW && may_read(tenant); i++) {
-            on_read(take(&tenant->reads));
+        for (int queue = 0; queue < TENANT_QUEUES; queue++) {
+            is_empty &= ms_queue_is_empty(&tenant->queues[queue]);
         }
         node = ms_queue_next(&store->delayed_tenants, node);
-        if (ms_queue_is_empty(&tenant->reads) && ms_queue_is_empty(&tenant->puts)) {
+        if (is_empty) {
             ms_queue_remove(&tenant->node);
         }
     }
@@ -196,10 +221,12 @@ int tenants_next_due_ms(const struct store *store)
     int due_ms = -1;
 
     MS_QUEUE_FOR_EACH(tenant, &store->delayed_tenants, const struct store_tenant, node) {
-        if (may_read(tenant)) {
-            return 0;
+        for (int queue = 0; queue < TENANT_QUEUES; queue++) {
+            if (is_due(store, tenant, queue)) {
+                return 0;
+            }
         }
-        due_ms = ms_queue_is_empty(&tenant->puts) ? due_ms : PACED_POLL_MS;
+        due_ms = ms_queue_is_empty(&tenant->queues[TENANT_PACED]) ? due_ms : PACED_POLL_MS;
     }
     return due_ms;
 }

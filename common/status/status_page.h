@@ -262,6 +262,7 @@ struct ms_tenant_status {
     struct ms_status_value leases;
     struct ms_status_value history_bytes; /* all that it has produced */
     struct ms_status_value is_paced;      /* 1 while its puts must wait (storaged/space/pacer.h) */
+    struct ms_status_value has_rivals;    /* 1 if another tenant has put a key lately */
 };
 
 /* What a tenant causes in one apid. */

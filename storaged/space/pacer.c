@@ -19,11 +19,16 @@ static size_t add_puts(struct pacer *pacer, const struct pacer_input *input)
         input->auth->tenant_count > 1 && input->recent_bytes > input->limit_bytes / 2;
     size_t count = 0;
 
+    pacer->active_count = 0;
     for (size_t i = 0; i < input->auth->tenant_count; i++) {
         const uint32_t id = ms_tenants_at(input->auth, i)->settings.id;
         const uint64_t put_bytes = input->usage->by_id[id].put_bytes;
         struct pacer_tenant *tenant = &pacer->by_id[id];
 
+        if (put_bytes > tenant->put_bytes) {
+            tenant->active_until = ms_clock_add_ms(input->now, PACER_ACTIVE_MS);
+        }
+        pacer->active_count += tenant->active_until.ns > input->now.ns;
         /* The counter starts again when a snapshot is installed. */
         tenant->queued_bytes += put_bytes - MIN(tenant->put_bytes, put_bytes);
         tenant->queued_bytes = is_short ? tenant->queued_bytes : 0;

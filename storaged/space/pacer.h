@@ -16,15 +16,20 @@
 #include "common/base/clock.h"
 #include "storaged/state_machine/tenant_usage.h"
 
+/* An idle Kubernetes API server writes more often than this. */
+#define PACER_ACTIVE_MS 30000
+
 struct pacer_tenant {
     uint64_t put_bytes; /* the tenant's counter at the last run */
     uint64_t queued_bytes;
+    struct ms_instant active_until; /* its last put, plus PACER_ACTIVE_MS */
 };
 
 /* Starts zeroed. */
 struct pacer {
     struct ms_instant ran_at;
     uint64_t allowed_bytes; /* a tenant with more queued_bytes must wait */
+    size_t active_count;
     struct pacer_tenant by_id[MS_TENANT_SLOTS];
 };
 
@@ -45,6 +50,12 @@ void pacer_run(struct pacer *pacer, const struct pacer_input *input);
 static inline bool pacer_delays(const struct pacer *pacer, uint32_t id)
 {
     return pacer->by_id[id].queued_bytes > pacer->allowed_bytes;
+}
+
+/* Returns true if a tenant other than this one has put a key within PACER_ACTIVE_MS. */
+static inline bool pacer_has_rivals(const struct pacer *pacer, uint32_t id)
+{
+    return pacer->active_count > (pacer->by_id[id].active_until.ns > pacer->ran_at.ns);
 }
 
 #endif

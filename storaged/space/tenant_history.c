@@ -21,6 +21,7 @@ void tenant_history_pace(struct tenant_history *history, const struct pacer_inpu
         const uint32_t id = tenant->settings.id;
 
         ms_status_set(&status->tenants[id].is_paced, pacer_delays(pacer, id));
+        ms_status_set(&status->tenants[id].has_rivals, pacer_has_rivals(pacer, id));
         if (pacer->by_id[id].queued_bytes > most_bytes) {
             most_bytes = pacer->by_id[id].queued_bytes;
             name = tenant->name;

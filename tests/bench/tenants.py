@@ -14,8 +14,8 @@ from generators import GO_CLIENT
 from report import number, print_columns
 from servers import cpu_ns_of
 
-FLOODS = {"small": "small writes on 1,000 connections", "large": "writes of 1 MB", "lists": "lists",
-          "replays": "replays", "unread": "unread watches", "leases": "leases"}
+FLOODS = {"small": "small writes on 1,000 connections", "lists": "lists", "replays": "replays",
+          "unread": "unread watches", "leases": "leases", "large": "writes of 1 MB"}
 SEPARATE, SEPARATE_MEASURED = "an etcd each", 5
 FAILOVER_S = 12
 

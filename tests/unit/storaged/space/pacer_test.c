@@ -91,4 +91,9 @@ Test(pacer, nobody_waits_without_a_shortage_or_a_neighbor)
         run_tick(tick, (const uint64_t[]){0, LIMIT_BYTES / 2 / TICKS, 0});
     }
     cr_assert_eq(delays[1], 0);
+    cr_assert(!pacer_has_rivals(&pacer, 1) && pacer_has_rivals(&pacer, 2));
+    for (unsigned tick = 0; tick < PACER_ACTIVE_MS / TICK_MS; tick++) {
+        run_tick(tick, (const uint64_t[]){0, 0, 1});
+    }
+    cr_assert(pacer_has_rivals(&pacer, 1) && !pacer_has_rivals(&pacer, 2));
 }
