@@ -50,6 +50,13 @@ void tenants_init(struct store *store)
 
 void tenants_on_auth(struct store *store)
 {
+    const bool had_tenants = ms_status_get(&store->options.own_status->has_tenants) != 0;
+
+    for (uint32_t id = 1; had_tenants && id < MS_TENANT_SLOTS; id++) {
+        if (ms_tenants_by_id(&store->auth, id) == NULL) {
+            ms_status_set(&load_of(store, id)->name_hash, 0);
+        }
+    }
     for (size_t i = 0; i < store->auth.tenant_count; i++) {
         const struct ms_tenant *tenant = ms_tenants_at(&store->auth, i);
         struct ms_tenant_load *load = load_of(store, tenant->settings.id);

@@ -357,8 +357,14 @@ static void set_tenant(struct watch_stream *stream, const struct ms_tenant *tena
     }
 }
 
-/* Ends a new watch as compacted. This cluster lacks the changes from before its tenant moved. */
-static int cancel_moved(struct watch *watch, uint64_t first_revision)
+/* Without a jump, the changes at first_revision were made before the tenant existed. */
+static uint64_t first_own_change(const struct ms_tenant *tenant)
+{
+    return MAX(tenant->settings.first_revision, tenant->settings.jumped_from + 1);
+}
+
+/* Ends a new watch as compacted. The earlier changes are not its tenant's, or are elsewhere. */
+static int cancel_early(struct watch *watch, uint64_t first_revision)
 {
     struct message *message = message_create(watch, MESSAGE_COMPACTED, first_revision);
 
@@ -394,8 +400,8 @@ int watch_add(struct watch_stream *stream, const struct watch_request *request, 
         return MS_EFULL;
     }
     *id = watch->id;
-    if (tenant != NULL && request->from < tenant->settings.first_revision) {
-        return cancel_moved(watch, tenant->settings.first_revision);
+    if (tenant != NULL && request->from < first_own_change(tenant)) {
+        return cancel_early(watch, first_own_change(tenant));
     }
     if ((watch->flags & WATCH_PREV_KV) != 0 && hub->is_reading && !hub->history.request.prev_kv) {
         hub_cancel_read(hub);

@@ -293,7 +293,8 @@ struct watch_hub {
      */
     uint64_t revoked_revision;
     bool must_authorize;
-    bool is_auth_disabled; /* As of the last call of streams_authorize(). */
+    raft_index bound_index; /* Of the auth state against which the streams' tenants were checked. */
+    bool is_auth_disabled;  /* As of the last call of streams_authorize(). */
     bool is_draining;
     /*
      * True if this member was unable to serve current data at the time of the last streams_end()

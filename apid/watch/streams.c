@@ -263,12 +263,32 @@ static void authorize_stream(struct watch_hub *hub, struct watch_stream *stream)
     hub->sending = NULL;
 }
 
+/* A stream from before its user's tenant would escape the limits, so its client must resume it. */
+static void end_unbound_streams(struct watch_hub *hub)
+{
+    for (int i = 0; i < WATCH_INTERVAL_COUNT; i++) {
+        MS_QUEUE_FOR_EACH(stream, &hub->streams[i], struct watch_stream, node) {
+            const uint32_t id = store_tenant_id(hub->options.store, stream->user);
+
+            if (id != 0 && stream->tenant != &hub->tenants[id] &&
+                !ms_queue_is_empty(&stream->watches)) {
+                stream->must_resume = true;
+                stream_fail(stream);
+            }
+        }
+    }
+}
+
 void streams_authorize(struct watch_hub *hub)
 {
     const struct ms_auth *auth = store_auth(hub->options.store);
     const bool was_disabled = hub->is_auth_disabled;
 
     hub->is_auth_disabled = auth != NULL && !auth->is_enabled;
+    if (auth != NULL && auth->tenant_count > 0 && auth->index != hub->bound_index) {
+        hub->bound_index = auth->index;
+        end_unbound_streams(hub);
+    }
     if (auth == NULL || !auth->is_enabled ||
         (auth->revoked_revision == hub->revoked_revision && !hub->must_authorize)) {
         return;
@@ -316,8 +336,9 @@ void streams_end(struct watch_hub *hub)
 
             node = ms_queue_next(&hub->streams[i], node);
             if (stream->has_failed || hub->is_draining) {
-                stream->calls->on_end(stream->ctx,
-                                      stream->has_failed ? WATCH_END_FAILED : WATCH_END_SHUTDOWN);
+                stream->calls->on_end(stream->ctx, stream->has_failed && !stream->must_resume
+                                                       ? WATCH_END_FAILED
+                                                       : WATCH_END_SHUTDOWN);
             } else if (hub->is_in_outage && stream->ends_in_outage) {
                 stream->calls->on_end(stream->ctx, WATCH_END_OUTAGE);
             }

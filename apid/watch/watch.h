@@ -69,7 +69,7 @@ struct watch_message {
 };
 
 enum watch_end {
-    WATCH_END_SHUTDOWN, /* The process is shutting down. */
+    WATCH_END_SHUTDOWN, /* The process is shutting down, or the client must resume the stream. */
     WATCH_END_FAILED,   /* The stream failed, usually for lack of memory. */
     WATCH_END_OUTAGE,   /* The gate rejects WATCH_GATE. */
 };
@@ -171,6 +171,7 @@ struct watch_stream {
      */
     bool has_replay_turn;
     bool has_failed;
+    bool must_resume; /* It is to end as at a shutdown. */
 };
 
 /* Registers a stream with the hub. The caller must first set its public fields. */

@@ -221,6 +221,17 @@ static enum ms_result_code plan_add(const struct ms_auth *auth,
     return add_user(auth, request, plan);
 }
 
+void ms_tenants_hide_history(struct ms_tenant_plan *plan, uint64_t revision)
+{
+    struct ms_wire wire = ms_wire_writer(plan->encoded, sizeof(plan->encoded));
+
+    if (plan->settings.first_revision == 0 && revision > 1) {
+        plan->settings.jumped_from = revision;
+        plan->settings.first_revision = revision;
+        ms_tenant_settings_wire(&wire, &plan->settings);
+    }
+}
+
 static enum ms_result_code plan_set(const struct ms_auth *auth,
                                     const struct ms_tenant_request *request,
                                     struct ms_tenant_plan *plan)

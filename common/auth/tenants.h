@@ -74,6 +74,10 @@ enum ms_result_code ms_tenants_plan(const struct ms_auth *auth,
                                     const struct ms_tenant_request *request, uint64_t revision,
                                     struct ms_tenant_plan *out);
 
+/* Amends the plan for a new tenant, so that its users find the revisions before this one compacted.
+ */
+void ms_tenants_hide_history(struct ms_tenant_plan *plan, uint64_t revision);
+
 /* Returns true if the defaults say that this change makes its role a tenant, where possible. */
 bool ms_tenants_is_implied(const struct ms_auth *auth, const struct ms_auth_change *change);
 

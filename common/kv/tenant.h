@@ -57,9 +57,9 @@ struct ms_tenant_settings {
     enum ms_tenant_creation creation;
     struct ms_tenant_amounts quota;
     /*
-     * For a tenant that came from another cluster, the store's revision went from jumped_from to
-     * first_revision, and the tenant's users find earlier revisions compacted. Otherwise both are
-     * 0.
+     * The tenant's users find the revisions before first_revision compacted. For a tenant that came
+     * from another cluster, the store's revision went there from jumped_from. Otherwise the two are
+     * equal, and they are 0 if the tenant began with keys.
      */
     uint64_t jumped_from;
     uint64_t first_revision;

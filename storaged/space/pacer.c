@@ -25,6 +25,9 @@ static size_t add_puts(struct pacer *pacer, const struct pacer_input *input)
         const uint64_t put_bytes = input->usage->by_id[id].put_bytes;
         struct pacer_tenant *tenant = &pacer->by_id[id];
 
+        if (tenant->generation != input->usage->by_id[id].generation) {
+            *tenant = (struct pacer_tenant){.generation = input->usage->by_id[id].generation};
+        }
         if (put_bytes > tenant->put_bytes) {
             tenant->active_until = ms_clock_add_ms(input->now, PACER_ACTIVE_MS);
         }

@@ -21,6 +21,7 @@
 
 struct pacer_tenant {
     uint64_t put_bytes; /* the tenant's counter at the last run */
+    uint32_t generation;
     uint64_t queued_bytes;
     struct ms_instant active_until; /* its last put, plus PACER_ACTIVE_MS */
 };

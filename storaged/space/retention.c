@@ -148,8 +148,11 @@ static struct retention_decision lowest_limit(const struct retention_input *inpu
         [RETENTION_FOLLOWER] =
             input->has_full_follower ? RETENTION_FOLLOWER_FULL_BYTES : UINT64_MAX,
     };
-    struct retention_decision lowest = {.limit_bytes =
-                                            option_bytes(input, input->config->history_max_bytes)};
+    const uint64_t max_bytes = input->config->history_max_bytes;
+    /* Deletes are never delayed, so one tenant's must not cost the others their history. */
+    struct retention_decision lowest = {
+        .limit_bytes =
+            option_bytes(input, max_bytes + (max_bytes != 0 && input->has_tenants ? deleted : 0))};
 
     for (enum retention_space space = RETENTION_ENGINE; space <= RETENTION_FOLLOWER; space++) {
         if (MAX(limits[space], floor_bytes) < lowest.limit_bytes) {

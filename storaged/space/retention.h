@@ -17,7 +17,8 @@
  * need no reserve, and do not count toward the default of --history-max-bytes.
  *
  * With tenants, only a compaction within --history-retention or past a reader counts as early,
- * because any tenant can use up a number of revisions.
+ * because any tenant can use up a number of revisions. Deleted data then does not count toward any
+ * --history-max-bytes.
  *
  * A standby must keep all the history that its source has, so it compacts by itself only to make
  * space, even with `--history 0`. Its limits are somewhat higher than those of its source.

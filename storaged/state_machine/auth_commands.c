@@ -97,9 +97,13 @@ out:
 /* ---- MS_COMMAND_TENANT ---- */
 
 /* `counted` has the keys of a new tenant, and is NULL for any other plan. */
-static int apply_plan(struct apply_step *step, const struct ms_tenant_plan *plan,
+static int apply_plan(struct apply_step *step, struct ms_tenant_plan *plan,
                       const struct tenant_counters *counted)
 {
+    /* The history of an empty prefix belongs to a former owner. */
+    if (counted != NULL && counted->keys == 0) {
+        ms_tenants_hide_history(plan, step->meta->revision);
+    }
     for (size_t i = 0; i < plan->count; i++) {
         MS_TRY(apply_auth_store(step, &plan->changes[i]));
         assert(step->outcome.code == MS_RESULT_OK);
@@ -121,7 +125,7 @@ static bool is_below_usage(const struct apply *apply, uint32_t id,
 }
 
 static int add_tenant(struct apply_step *step, const struct ms_tenant_request *request,
-                      const struct ms_tenant_plan *plan)
+                      struct ms_tenant_plan *plan)
 {
     struct apply *apply = step->apply;
     const struct ms_tenant_settings *settings = &plan->settings;

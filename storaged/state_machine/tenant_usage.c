@@ -103,6 +103,8 @@ void tenant_usage_begin(struct tenant_usage *usage, uint32_t id,
     counters->bytes = counted->bytes;
     counters->keys = counted->keys;
     counters->history_bytes = 0;
+    counters->put_bytes = 0;
+    counters->generation++;
 }
 
 int tenant_usage_end(struct tenant_usage *usage, uint32_t id, struct engine *engine,

@@ -15,6 +15,7 @@ struct tenant_counters {
     uint64_t keys;
     uint64_t history_bytes; /* all that the tenant has produced, even if it is compacted */
     uint64_t put_bytes;     /* since the state was loaded; it is not stored */
+    uint32_t generation;    /* changes when the ID goes to a new tenant; it is not stored */
     bool has_changed;       /* since the last commit */
 };
 

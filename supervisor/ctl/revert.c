@@ -24,6 +24,7 @@
 struct revert {
     struct command_context *ctx;
     struct revert_plan plan;
+    uint64_t arrival;  /* The revision at which a tenant was added or imported, or 0. */
     uint64_t latest;   /* The store's revision. */
     char name[40];     /* The preview's revision, a dash, and the fingerprint of the plan. */
     char options[160]; /* The options that apply this preview in another run. */
@@ -411,6 +412,13 @@ static int build(struct revert_plan *plan, struct ms_err *err)
 static int preview_and_apply(struct revert *revert, struct ms_err *err)
 {
     MS_TRY(build(&revert->plan, err));
+    if (revert->plan.target < revert->arrival && revert->plan.count > 0 &&
+        revert_plan_count(&revert->plan, REVERT_DELETE) == revert->plan.count) {
+        return ms_err_set(err, MS_ECOMPACTED, 0,
+                          "the tenant came to this cluster at revision %" PRIu64
+                          "; for an earlier state, use a backup of its former cluster",
+                          revert->arrival);
+    }
     name_preview(revert);
     if (has(revert, OPTION_CONFIRM)) {
         if (strcmp(revert->name, revert->ctx->arguments->text[OPTION_CONFIRM]) != 0) {
@@ -494,10 +502,12 @@ static int find_undone(struct revert *revert, struct ms_err *err)
     return check_revision(revert, revision, err);
 }
 
-static int run(struct command_context *ctx, enum revert_kind kind, struct ms_err *err)
+static int run(struct command_context *ctx, enum revert_kind kind, uint64_t arrival,
+               struct ms_err *err)
 {
     struct revert revert = {
         .ctx = ctx,
+        .arrival = arrival,
         .plan = {.client = &ctx->client,
                  .progress = &ctx->progress,
                  .kind = kind,
@@ -519,17 +529,17 @@ out:
 
 int ctl_undo(struct command_context *ctx, struct ms_err *err)
 {
-    return run(ctx, REVERT_ONE_REVISION, err);
+    return run(ctx, REVERT_ONE_REVISION, 0, err);
 }
 
 int ctl_revert(struct command_context *ctx, struct ms_err *err)
 {
-    return run(ctx, REVERT_EVERYTHING, err);
+    return run(ctx, REVERT_EVERYTHING, 0, err);
 }
 
 int ctl_undelete(struct command_context *ctx, struct ms_err *err)
 {
-    return run(ctx, REVERT_DELETIONS, err);
+    return run(ctx, REVERT_DELETIONS, 0, err);
 }
 
 int ctl_tenant_restore(struct command_context *ctx, struct ms_err *err)
@@ -548,7 +558,7 @@ int ctl_tenant_restore(struct command_context *ctx, struct ms_err *err)
     }
     arguments.operands = operands;
     ctx->arguments = &arguments;
-    rc = ctl_revert(ctx, err);
+    rc = run(ctx, REVERT_EVERYTHING, tenant->first_revision, err);
     ctx->arguments = given;
     return rc;
 }

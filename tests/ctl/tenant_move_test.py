@@ -50,6 +50,8 @@ class Move(TenantCase, MirrorCase):
             self.assertGreater(int(self.put(GREEN, "/green/key", "new")["header"]["revision"]), seen)
             self.assertEqual(json.loads(other.readline())["result"]["events"][0]["kv"]["version"], "2")
             self.assertEqual(self.call("kv/range", GREEN, key=b64("/green/key"), revision=kept)["count"], "1")
+            self.assertIn("came to this cluster",
+                          self.rejection("tenant", "restore", "blue", "--to-revision", str(seen), status=7))
 
             self.node = source
             self.root("tenant", "resume", "blue")
@@ -71,9 +73,11 @@ class Move(TenantCase, MirrorCase):
         self.assertIn("has keys", self.rejection("tenant", "import", stdin=export))
         self.root("del", "/blue/taken")
         self.call("lease/grant", ROOT, ID=self.lease, TTL=600)
-        self.assertIn("removed again", self.rejection("tenant", "import", stdin=export))
-        self.assertEqual(self.tenants(), {})
+        self.assertIn(f"lease {int(self.lease):x} exists", self.rejection("tenant", "import", stdin=export))
         self.call("lease/revoke", ROOT, ID=self.lease)
+        self.assertEqual(self.call("auth/status", ROOT)["authRevision"], before["authRevision"])
+        self.call("auth/user/add", ROOT, name="blue", password="another")
+        self.assertIn("user blue exists", self.rejection("tenant", "import", stdin=export))
 
         self.call("admin/tenant", ROOT, action="ADD_TENANT", name="blue", prefix=b64("/blue/"), state="IMPORTING",
                   source_revision=5)

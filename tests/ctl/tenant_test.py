@@ -168,6 +168,49 @@ class Isolation(TenantCase):
         self.send("PUT", "/blue/more?ttl=600", "", BLUE, 507)
         self.grant(BLUE, 429)
 
+    def test_a_new_tenant_inherits_nothing_from_a_removed_one(self):
+        self.start()
+        self.add("blue")
+        revision = self.put(BLUE, "/blue/secret", "value")["header"]["revision"]
+        self.root("tenant", "remove", "blue", "--delete-keys")
+        self.root("tenant", "add", "blue", "--tenant-user", "blue")
+        self.assertEqual(self.tenants()["blue"]["requests"], 0)
+        self.assertIn("compacted", self.call("kv/range", BLUE, 400, **below("/blue/"), revision=revision)["message"])
+        deletion = self.watch(BLUE, **below("/blue/"), start_revision=int(revision) + 1, prev_kv=True)
+        self.assertTrue(json.loads(deletion.readline())["result"]["canceled"])
+        stream = self.watch(BLUE, **below("/blue/"))
+        self.put(BLUE, "/blue/new")
+        self.assertEqual(len(json.loads(stream.readline())["result"]["events"]), 1)
+        arguments = "tenant", "restore", "blue", "--to-revision", revision
+        self.root(*arguments, "--confirm", self.root(*arguments, "--dry-run", "-o", "raw").strip())
+        self.assertEqual(self.root("get", "/blue/secret", "-o", "raw"), "value")
+
+    def test_a_watch_from_before_its_tenant_must_reconnect(self):
+        self.start()
+        self.add("green")
+        for line in "role add blue", "role grant-permission blue readwrite /blue/ --prefix":
+            self.root(*line.split())
+        self.call("auth/user/add", ROOT, name="blue", password="secret")
+        self.root("user", "grant-role", "blue", "blue")
+        unbound, bound = self.watch(BLUE, **below("/blue/")), self.watch(GREEN, **below("/green/"))
+        self.root("tenant", "add", "blue")
+        self.assertIn('"code":14', unbound.readline().decode().replace("grpc_code", "code"))
+        self.put(GREEN, "/green/key")
+        self.assertIn("events", json.loads(bound.readline())["result"])
+
+    def test_a_large_delete_shortens_no_history(self):
+        self.start("--history-max-bytes=8M")
+        for name in "blue", "green":
+            self.add(name)
+        revision = self.put(GREEN, "/green/key", "old")["header"]["revision"]
+        for number in range(12):
+            self.put(BLUE, f"/blue/{number}", "x" * 1_000_000)
+        self.call("kv/deleterange", BLUE, **below("/blue/"))
+        for _ in range(20):
+            self.put(GREEN, "/green/key", "new")
+            time.sleep(0.05)
+        self.assertEqual(self.call("kv/range", GREEN, key=b64("/green/key"), revision=revision)["count"], "1")
+
     def test_reports_reveal_no_other_tenant(self):
         self.start()
         for name in "blue", "green":
@@ -239,6 +282,9 @@ class Isolation(TenantCase):
         self.assertEqual(self.tenant_metric("delayed_seconds_total", "green"), 0)
         self.assertIn(b"\nmetastore_tenants_delayed 1\n", self.send("GET", "/metrics"))
         self.call("kv/deleterange", BLUE, key=b64("/blue/key"))
+        self.root("tenant", "remove", "blue")
+        self.add("red")
+        self.put(login("red"), "/red/key")
 
     def test_unread_watches_stall_only_their_own_tenant(self):
         for storage in STORAGES:

@@ -68,7 +68,7 @@ enum v3_code {
     X(TENANT_QUOTA_TOO_LOW, FAILED_PRECONDITION, \
       "etcdserver: the quota is below what the tenant already uses") \
     X(TENANT_NEEDS_AUTH, FAILED_PRECONDITION, \
-      "etcdserver: tenants need authentication to be enabled") \
+      "etcdserver: tenants need authentication; enable it before the first, and keep it on") \
     X(TENANT_HAS_KEYS, FAILED_PRECONDITION, \
       "etcdserver: a tenant cannot be imported to a prefix that has keys") \
     X(TOO_MANY_TENANTS, FAILED_PRECONDITION, "etcdserver: a cluster can have at most 1023 tenants") \

@@ -176,6 +176,14 @@ int tenant_file_finish(struct tenant_file *file, struct ms_err *err)
     return MS_OK;
 }
 
+bool tenant_file_has_lease(const struct tenant_file *file, int64_t id)
+{
+    const struct v3_import_lease wanted = {.id = id};
+
+    return file->lease_count > 0 &&
+           bsearch(&wanted, file->leases, file->lease_count, sizeof(wanted), by_id) != NULL;
+}
+
 void tenant_file_fini(struct tenant_file *file)
 {
     message_fini(&file->decoded);

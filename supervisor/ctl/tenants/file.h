@@ -48,6 +48,9 @@ int tenant_file_add_line(struct tenant_file *file, struct ms_bytes line, struct 
 /* Returns MS_EINVAL unless the export is complete. */
 int tenant_file_finish(struct tenant_file *file, struct ms_err *err);
 
+/* Returns true if a finished export has a lease with this ID. */
+bool tenant_file_has_lease(const struct tenant_file *file, int64_t id);
+
 /* Frees the struct's memory. */
 void tenant_file_fini(struct tenant_file *file);
 

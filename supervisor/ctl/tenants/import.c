@@ -62,18 +62,38 @@ static int check_line(void *ctx, struct ms_bytes line, bool has_newline, struct 
                             has_newline ? "" : " is invalid or incomplete", why.text);
 }
 
-/* A user without a role is what `tenant remove` leaves behind, and is replaced. */
-static int check_user(struct client *client, struct ms_bytes name, struct ms_err *err)
+/* Only the users that an interrupted import has left are replaced. They have no role by now. */
+static int check_user(struct client *client, struct ms_bytes name, bool is_repeated,
+                      struct ms_err *err)
 {
     const int rc = client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_USER_GET,
                                  &(struct v3_auth_user_get_request){.name = name}, err);
+    const struct v3_auth_user_get_response *user = client->response.fields;
 
-    if (rc == MS_OK &&
-        ((const struct v3_auth_user_get_response *)client->response.fields)->roles.count > 0) {
-        return ms_err_set(err, MS_EINVAL, 0, "the user %.*s exists here, and has another role",
+    if (rc == MS_OK && (!is_repeated || user->roles.count > 0)) {
+        return ms_err_set(err, MS_EINVAL, 0,
+                          "the user %.*s exists here; if it is the tenant's, delete it first",
                           (int)name.len_bytes, ms_bytes_chars(name));
     }
     return rc == MS_ENOENT ? MS_OK : rc;
+}
+
+static int check_leases(const struct import *import, struct ms_err *err)
+{
+    struct client *client = &import->ctx->client;
+    const struct v3_lease_leases_response *list;
+
+    MS_TRY(client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_LEASE_LEASES,
+                         &(struct v3_lease_leases_request){}, err));
+    list = client->response.fields;
+    for (size_t i = 0; i < list->leases.count; i++) {
+        if (tenant_file_has_lease(&import->file, list->leases.items[i].id)) {
+            return ms_err_set(err, MS_EINVAL, 0,
+                              "the lease %" PRIx64 " exists here; revoke it, or let it expire",
+                              (uint64_t)list->leases.items[i].id);
+        }
+    }
+    return MS_OK;
 }
 
 static int check_space(const struct import *import, struct ms_err *err)
@@ -100,24 +120,25 @@ static int prepare(const struct import *import, struct ms_err *err)
     const struct ms_bytes name = import->file.tenant->name;
     const struct v3_tenant *old = NULL;
     int rc = tenant_find(client, name, &old, err);
+    const bool is_repeated = rc == MS_OK && old->state == V3_TENANT_IMPORTING;
 
-    if (rc == MS_OK && old->state == V3_TENANT_IMPORTING) {
+    if (is_repeated) {
         rc = tenant_remove(client, name, true, err);
     }
     MS_TRY(rc == MS_ENOENT ? MS_OK : rc);
     rc = client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_ROLE_GET,
                        &(struct v3_auth_role_get_request){.role = name}, err);
-    if (rc != MS_ENOENT) {
-        return rc != MS_OK
-                   ? rc
-                   : ms_err_set(err, MS_EINVAL, 0, "a tenant or role named %.*s exists here",
-                                (int)name.len_bytes, ms_bytes_chars(name));
+    if (rc == MS_OK) {
+        return ms_err_set(err, MS_EINVAL, 0, "a tenant or role named %.*s exists here",
+                          (int)name.len_bytes, ms_bytes_chars(name));
     }
+    MS_TRY(rc == MS_ENOENT ? MS_OK : rc);
     for (size_t i = 0; i < import->file.header.definition->rows.count; i++) {
         if (row_at(import, i).action == MS_AUTH_ADD_USER) {
-            MS_TRY(check_user(client, row_at(import, i).name, err));
+            MS_TRY(check_user(client, row_at(import, i).name, is_repeated, err));
         }
     }
+    MS_TRY(check_leases(import, err));
     return check_space(import, err);
 }
 
@@ -289,16 +310,23 @@ static int fill_tenant(struct import *import, int fd, struct ms_err *err)
     return grant_leases(import, 0, err);
 }
 
+static int check_all(struct import *import, int fd, struct ms_err *err)
+{
+    MS_TRY(copy_input_each_line(fd, check_line, import, err));
+    MS_TRY(tenant_file_finish(&import->file, err));
+    return prepare(import, err);
+}
+
 static int run(struct import *import, int fd, struct ms_err *err)
 {
     struct command_context *ctx = import->ctx;
     struct ms_err why;
     struct ms_err ignored;
-    int rc;
+    int rc = check_all(import, fd, &why);
 
-    MS_TRY_GOTO(unchanged, copy_input_each_line(fd, check_line, import, &why));
-    MS_TRY_GOTO(unchanged, tenant_file_finish(&import->file, &why));
-    MS_TRY_GOTO(unchanged, prepare(import, &why));
+    if (rc != MS_OK) {
+        return ms_err_set(err, rc, 0, "%s (nothing was imported)", why.text);
+    }
     MS_TRY(add_tenant(import, err));
     rc = fill_tenant(import, fd, &why);
     if (rc != MS_OK) {
@@ -318,9 +346,6 @@ static int run(struct import *import, int fd, struct ms_err *err)
     output_fields(&ctx->output, json_pack("{so so}", "imported", message_number(import->written),
                                           "leases", message_number(import->file.lease_count)));
     return MS_OK;
-
-unchanged:
-    return ms_err_set(err, rc, 0, "%s (nothing was imported)", why.text);
 }
 
 int ctl_tenant_import(struct command_context *ctx, struct ms_err *err)

@@ -31,8 +31,8 @@ int tenant_change(struct client *client, enum client_call kind,
 
     if (rc == MS_EVERSION || (rc == MS_EINVAL && message_error_has(err, "not capable"))) {
         return ms_err_set(err, MS_EVERSION, 0,
-                          "tenants need cluster version 4; upgrade all members, and remove "
-                          "--max-cluster-version");
+                          "tenants need cluster version 4; every member must be running, upgraded "
+                          "and without --max-cluster-version");
     }
     return rc;
 }

@@ -80,7 +80,7 @@ Test(exchange, a_slow_reader_is_closed_once_it_blocks_other_streams)
     http2_server_start(&options);
     kept = pause_reader(&modest, 1000);
     (void)pause_reader(&greedy, RESPONSES_MAX / 8 * 3);
-    left_bytes = RESPONSES_MAX / 2 - server->response_bytes;
+    left_bytes = RESPONSES_MAX / 2 - server->responses.bytes;
 
     cr_assert(http_streams_have_space(server, left_bytes));
     http2_server_run_once();

@@ -351,7 +351,7 @@ static struct ms_lease_info read_lease(struct node_fixture *f, struct ms_lease_r
     memcpy(&info, payload->data, sizeof(info));
     payload->len_bytes -= sizeof(info);
     memmove(payload->data, payload->data + sizeof(info), payload->len_bytes);
-    cr_assert_eq(info.lease, read.lease);
+    cr_assert(read.kind == MS_LEASE_READ_LIST || info.lease == read.lease);
     return info;
 }
 

@@ -136,11 +136,11 @@ static enum ms_result_code apply_example(struct machine *m, enum ms_command_kind
 {
     struct ms_command command;
 
+    make_example(kind, &command);
     if (kind == MS_COMMAND_TENANT) {
         enable_auth(m);
+        command.user = MS_USER_SYSTEM;
     }
-    make_example(kind, &command);
-    command.user = MS_USER_SYSTEM;
     command.id.seq = ++m->seq;
     return fixture_apply(m->engine, m->apply, &command).code;
 }

@@ -201,7 +201,7 @@ static struct ms_op_id postpone_result(void)
     struct ms_propose again;
 
     http->exempt_bytes = 1;
-    http->response_bytes += FIXTURE_UNSENT_MAX;
+    http->responses.bytes += FIXTURE_UNSENT_MAX;
     apply_with_large_result(id);
     RUN_UNTIL(ms_link_backlog_bytes(&fixture.storaged) == 0);
     http2_run_once(&client);
@@ -209,7 +209,7 @@ static struct ms_op_id postpone_result(void)
     cr_assert_null(strstr(client.log, "grpc-status"), "%s", client.log);
 
     http->exempt_bytes = 0;
-    http->response_bytes -= FIXTURE_UNSENT_MAX;
+    http->responses.bytes -= FIXTURE_UNSENT_MAX;
     RUN_UNTIL(ms_link_receive(&fixture.raftd, &message) == MS_OK);
     memcpy(&again, message.body, sizeof(again));
     ms_link_release(&fixture.raftd);
