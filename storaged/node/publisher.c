@@ -18,8 +18,10 @@ static void publish_standby(struct ms_storaged_status *status, const struct ms_s
     const uint64_t now_ms = is_active ? ms_clock_wall_ms() : 0;
     const char *difference = (position->flags & MS_STANDBY_FENCING) == 0 ? position->note : "";
 
-    ms_status_set_text(status->standby_difference, MS_STATUS_DIFFERENCE_BYTES,
-                       ms_bytes_of_text(difference));
+    for (size_t i = 0; i < MS_STATUS_DIFFERENCE_BYTES && (i == 0 || difference[i - 1] != '\0');
+         i++) {
+        atomic_store_explicit(&status->standby_difference[i], difference[i], memory_order_relaxed);
+    }
     ms_status_set(&status->has_standby_difference, difference[0] != '\0');
     ms_status_set(&status->is_standby_inconsistent,
                   (position->flags & MS_STANDBY_INCONSISTENT) != 0);

@@ -370,7 +370,9 @@ class Open(Case):
         self.await_probe("stopping")
         self.check("removed")
         self.crash()
-        if "--id=3" in self.command:  # The node waits to be added again, unless another member tells it to exit.
+        if "--id=3" in self.command:
+            # Without its record of the join, the node waits to be added, unless another member tells it to exit.
+            os.remove(os.path.join(self.dir, "n2", "joined"))
             for name in ("n0", "n1"):
                 suspend(self.worker(name, "raftd"))
             self.start()
