@@ -60,7 +60,7 @@ class MixedCluster(ApiCase):
         self.check()
 
     def test_the_previous_release_joins(self):
-        self.join(NODE, PREVIOUS)
+        self.join(NODE, PREVIOUS, "--max-cluster-version=3")
 
     def test_this_build_joins(self):
         self.join(PREVIOUS, NODE)
