@@ -23,7 +23,6 @@ LONE = [load("put"), load("range"), load("kubernetes", 1, 3)]
 
 def train(server, args):
     """Sends each workload to the leader, and the light ones to a follower too."""
-    fill(server, args, 30000, 90)
     fill(server, args, **DATA)
     measure(server, args, "grant", leases=500, first=1, ttl=3600, calls=16)
     for options in SATURATED:
@@ -38,6 +37,7 @@ def train(server, args):
         time.sleep(1)
         run.signal()
         run.wait()
+    fill(server, args, 30000, 90)
 
 
 def train_rest(server):
