@@ -9,6 +9,7 @@
 #include "common/base/clock.h"
 #include "common/base/le.h"
 #include "common/base/log.h"
+#include "common/config/initial_cluster.h"
 #include "common/kv/command_rules.h"
 #include "raftd/conf/membership.h"
 
@@ -29,6 +30,9 @@ void cluster_version_applied(struct cluster_version *version, uint64_t applied)
     }
     ms_log(MS_LOG_INFO, version->current == 0 ? "cluster version" : "cluster version raised",
            MS_F_U64("version", applied), MS_F_U64("allowed", cluster_version_allowed(version)));
+    if (version->current == 0) {
+        version->awaits_list = version->config->auto_membership && applied < version->minimum;
+    }
     version->current = (uint32_t)applied;
 }
 
@@ -86,6 +90,9 @@ static uint32_t allowed_by_all(const struct cluster_version *version, struct ms_
 {
     uint32_t lowest = cluster_version_allowed(version);
 
+    if (version->awaits_list) {
+        return version->current;
+    }
     for (uint32_t i = 0; i < version->conf->member_count; i++) {
         const struct cluster_version_report *report = &version->reports[i];
         const node_id member = version->conf->members[i].id;
@@ -117,6 +124,8 @@ uint32_t cluster_version_run(struct cluster_version *version, struct ms_instant 
     const struct raft_basic_status *basic = version->basic;
     uint32_t target;
 
+    version->awaits_list = version->awaits_list &&
+                           version->conf->member_count < ms_initial_cluster_size(version->config);
     if (version->leader != basic->lead) {
         version->leader = basic->lead;
         version->leader_since = now;

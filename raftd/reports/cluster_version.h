@@ -6,7 +6,8 @@
  * is above the current version, the member reports the maximum to the leader on every tick. The
  * leader proposes the lowest maximum of all members, including learners. It needs a report from
  * each member within the last election timeout, so the version is not raised while a member is down
- * or runs an older build.
+ * or runs an older build. A new cluster with automatic membership begins with one member, so it
+ * also waits until the other listed nodes have been added, which may run the previous release.
  *
  * Every log begins at version 1, because all initial members must write the same first entries,
  * whatever their release. The raise from there, or from an older store's version, to the minimum
@@ -52,7 +53,8 @@ struct cluster_version {
      * report.
      */
     uint32_t current;
-    node_id leader; /* The leader as of the last cluster_version_run(). */
+    bool awaits_list; /* The cluster is new, and has not had as many members as are listed. */
+    node_id leader;   /* The leader as of the last cluster_version_run(). */
     struct ms_instant leader_since;
     struct ms_instant next_report_at;
     struct ms_instant next_proposal_at;

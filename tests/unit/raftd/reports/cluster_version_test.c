@@ -46,6 +46,25 @@ Test(cluster_version, raise_waits_for_every_member)
     cr_assert_eq(cluster_version_run(&version, now), 0, "one proposal is pending");
 }
 
+Test(cluster_version, a_new_cluster_waits_for_its_listed_nodes)
+{
+    struct ms_conf_state growing = conf;
+
+    config.auto_membership = true;
+    strcpy(config.initial_cluster, "a=http://a:1,b=http://b:1,c=http://c:1");
+    growing.member_count = 1;
+    version.conf = &growing;
+    version.minimum = MS_CLUSTER_VERSION_2;
+    version.current = 0;
+    cluster_version_applied(&version, MS_CLUSTER_VERSION_1);
+    cluster_version_applied(&version, MS_CLUSTER_VERSION_2);
+    cr_assert_eq(cluster_version_run(&version, now), 0);
+    growing.member_count = 3;
+    cr_assert_eq(cluster_version_run(&version, now), 0);
+    growing.member_count = 1;
+    cr_assert_eq(cluster_version_run(&version, now), ms_version_cluster_max(), "it has shrunk");
+}
+
 Test(cluster_version, report_of_a_silent_member_expires)
 {
     report(2, MS_CLUSTER_VERSION_2);
