@@ -52,4 +52,4 @@ class TenantCase(ApiCase):
 
     def tenant_metric(self, name, tenant):
         text = self.send("GET", "/metrics", user=ROOT).decode()
-        return float(re.search(rf'^metastore_tenant_{name}{{tenant="{tenant}"}} (\S+)$', text, re.M)[1])
+        return float(re.search(rf'\nmetastore_tenant_{name}{{tenant="{tenant}"}} (\S+)\n', text)[1])

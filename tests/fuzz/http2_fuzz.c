@@ -208,7 +208,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     require(http_open_exchanges(server) == 0);
     require(ms_queue_is_empty(&calls));
-    require(server->response_bytes == 0);
+    require(server->responses.bytes == 0);
     require(server->header_bytes == 0);
     return 0;
 }

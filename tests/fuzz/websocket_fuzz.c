@@ -152,7 +152,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         http_run(server, 0);
     }
     require(http_open_exchanges(server) == 0);
-    require(server->response_bytes == 0);
+    require(server->responses.bytes == 0);
     require(server->growing_count == 0);
     return 0;
 }

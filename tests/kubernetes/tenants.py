@@ -105,7 +105,7 @@ def one_fills_its_quota_and_floods():
                 kubectl(name, "create", "configmap", f"during-{commands}")
                 assert f"during-{commands}" in kubectl(name, "get", "configmaps")
                 commands += 2
-        statuses = sum(floods, [])
+        statuses = [status for each in floods for status in each]
     assert 30 < statuses.count(201) < 42 < statuses.count(500), statuses
     assert "alarms" not in call(SOURCE, "maintenance/alarm")
     kubectl("greedy", "delete", "configmap", "m0-0")

@@ -17,7 +17,8 @@ int tenant_find(struct client *client, struct ms_bytes name, const struct v3_ten
                 struct ms_err *err)
 {
     if (name.len_bytes == 0) {
-        return ms_err_set(err, MS_EUSAGE, 0, "the name is empty");
+        (void)ms_err_set(err, MS_EUSAGE, 0, "the name is empty");
+        return MS_EUSAGE;
     }
     MS_TRY(client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_TENANTS,
                          &(struct v3_tenants_request){.name = name}, err));

@@ -9,6 +9,7 @@
 #include "tests/simulator/scenario/lists.h"
 #include "tests/simulator/scenario/monitor.h"
 #include "tests/simulator/scenario/process.h"
+#include "tests/simulator/scenario/quorum.h"
 #include "tests/simulator/scenario/step.h"
 #include "tests/simulator/scenario/task.h"
 #include "tests/support/files.h"
@@ -170,6 +171,9 @@ static void *manage(void *ctx)
         start_node(host);
         (void)pthread_mutex_unlock(&lock);
         status = process_wait(machine->pid);
+        if (machine->drained_ms != 0) {
+            quorum_note_drained();
+        }
         machine->pid = 0;
         machine->drained_ms = 0;
         task_note("the node on host %d ended with status %d", host, status);

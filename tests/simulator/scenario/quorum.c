@@ -93,6 +93,13 @@ static bool is_excused(void)
            (plan_state().hidden & HOST_BIT(monitor_leader())) != 0;
 }
 
+void quorum_note_drained(void)
+{
+    if (may_stop_serving()) {
+        step_note_fault(true);
+    }
+}
+
 static bool quorum_works(void)
 {
     const struct plan_state state = plan_state();

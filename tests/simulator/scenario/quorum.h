@@ -14,4 +14,7 @@ void quorum_start(void);
 /* Checks in the background that the empty node on a host never serves without the data. */
 void quorum_watch_new_node(int host);
 
+/* Call it when a drained node has exited, because the next probe can no longer see that drain. */
+void quorum_note_drained(void);
+
 #endif

@@ -83,17 +83,17 @@ Test(pacer, nobody_waits_without_a_shortage_or_a_neighbor)
 {
     begin(1);
     for (unsigned tick = 0; tick < 2 * TICKS; tick++) {
-        run_tick(tick, (const uint64_t[]){0, LIMIT_BYTES});
+        run_tick(tick, (const uint64_t[MS_TENANT_SLOTS]){0, LIMIT_BYTES});
     }
     cr_assert_eq(delays[1], 0);
     begin(2);
     for (unsigned tick = 0; tick < 2 * TICKS; tick++) {
-        run_tick(tick, (const uint64_t[]){0, LIMIT_BYTES / 2 / TICKS, 0});
+        run_tick(tick, (const uint64_t[MS_TENANT_SLOTS]){0, LIMIT_BYTES / 2 / TICKS, 0});
     }
     cr_assert_eq(delays[1], 0);
     cr_assert(!pacer_has_rivals(&pacer, 1) && pacer_has_rivals(&pacer, 2));
     for (unsigned tick = 0; tick < PACER_ACTIVE_MS / TICK_MS; tick++) {
-        run_tick(tick, (const uint64_t[]){0, 0, 1});
+        run_tick(tick, (const uint64_t[MS_TENANT_SLOTS]){0, 0, 1});
     }
     cr_assert(pacer_has_rivals(&pacer, 1) && !pacer_has_rivals(&pacer, 2));
 }
