@@ -285,10 +285,18 @@ func runFlood() {
 		log.Fatalf("unknown flood %s", *floodKind)
 	}
 	var clients []*clientv3.Client
+	var connected sync.WaitGroup
 	for number := range kind.connections {
-		clients = append(clients, connectAs(flooder, 1, endpoints[number%len(endpoints)])...)
-		succeed(clients[number].Get(context.Background(), objectKey(flooder, 0)))
+		client := connectAs(flooder, 1, endpoints[number%len(endpoints)])[0]
+		clients = append(clients, client)
+		connected.Go(func() {
+			timed(func(ctx context.Context) error {
+				_, err := client.Get(ctx, objectKey(flooder, 0))
+				return err
+			})
+		})
 	}
+	connected.Wait()
 	for number := range kind.calls {
 		go func() {
 			for {
