@@ -175,8 +175,7 @@ void http2_acknowledge_ping(struct http2_connection *connection, const nghttp2_p
 /* Counts sent data, and acknowledges a probe that waits for it. */
 void http2_count_probed(struct http2_connection *connection, size_t len_bytes);
 
-/* Acknowledges a waiting probe, if there is one. Call it periodically, so that none waits for long.
- */
+/* Acknowledges any waiting probe. Call it periodically, so that none waits for long. */
 void http2_acknowledge_probe(struct http2_connection *connection);
 
 /* Returns true if the connection is not closing, and the memory limits allow another stream. */

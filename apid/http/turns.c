@@ -7,8 +7,7 @@
 #define TURN_NS  100000
 #define TURNS_NS 2000000
 
-/* A group's connections wait for their turns once it has had input for this long in an iteration.
- */
+/* A group's connections take turns once it has had input for this long in an iteration. */
 #define GROUP_NS 1000000
 
 static void wait_in_group(struct http_connection *connection)

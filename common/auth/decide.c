@@ -295,8 +295,7 @@ static bool covers(const struct ms_auth_grants *user, unsigned access,
     return false;
 }
 
-/* ---- requests; each check returns MS_OK, MS_EPERM, MS_ECOMPACTED or an error of check_lease ----
- */
+/* ---- requests; a check returns MS_OK, MS_EPERM, MS_ECOMPACTED or check_lease's error ---- */
 
 struct check {
     const struct ms_auth_grants *grants;

@@ -74,8 +74,7 @@ enum ms_result_code ms_tenants_plan(const struct ms_auth *auth,
                                     const struct ms_tenant_request *request, uint64_t revision,
                                     struct ms_tenant_plan *out);
 
-/* Amends the plan for a new tenant, so that its users find the revisions before this one compacted.
- */
+/* Amends a new tenant's plan, so that its users find all earlier revisions compacted. */
 void ms_tenants_hide_history(struct ms_tenant_plan *plan, uint64_t revision);
 
 /* Returns true if the defaults say that this change makes its role a tenant, where possible. */

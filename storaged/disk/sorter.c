@@ -109,8 +109,7 @@ static uint64_t checksum_of(const uint8_t *record)
     return XXH3_64bits(record + CHECKSUM_BYTES, size_of(record) - CHECKSUM_BYTES);
 }
 
-/* Returns 8 bytes of the key as a number. The first ones decide comparisons without a cache miss.
- */
+/* Returns 8 bytes of the key as a number, which can be compared without a cache miss. */
 static uint64_t key_word(const uint8_t *record, size_t number)
 {
     const struct sorter_item item = item_of(record);

@@ -35,8 +35,7 @@ struct rocks_change_map {
     size_t bytes;           /* Total size of all items. */
 };
 
-/* Returns a new item with a copy of `change`, or NULL if allocation fails. The value may be NULL.
- */
+/* Returns a new item with a copy of `change`, whose value may be NULL. NULL means no memory. */
 struct rocks_change_item *rocks_change_item_create(const struct engine_change *change);
 
 /* Initializes an empty map. Returns MS_OK or MS_ENOMEM. */
