@@ -239,13 +239,18 @@ func runTenants() {
 
 // replay reads the whole history of the flooding tenant, or with isRead false only asks for it.
 func replay(ctx context.Context, client *clientv3.Client, isRead bool) error {
+	first, err := client.Get(ctx, objectKey(flooder, 0), clientv3.WithKeysOnly())
+	if err != nil {
+		return err
+	}
 	stream, err := pb.NewWatchClient(client.ActiveConnection()).Watch(ctx)
 	if err != nil {
 		return err
 	}
 	err = stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{
 		CreateRequest: &pb.WatchCreateRequest{
-			Key: []byte("/" + flooder + "/"), RangeEnd: []byte("/" + flooder + "0"), StartRevision: 1, PrevKv: true}}})
+			Key: []byte("/" + flooder + "/"), RangeEnd: []byte("/" + flooder + "0"),
+			StartRevision: first.Kvs[0].CreateRevision, PrevKv: true}}})
 	if !isRead {
 		<-ctx.Done()
 	}
