@@ -6,6 +6,7 @@ from harness import DIR, ENGINE, log, main, run, wait_for
 from kubelet import caches, programs, read_secret
 from release import NAME, State, delete_pods, destroy, members, startup, verify
 
+HOLD_VERSION = "--set=extraArgs={--max-cluster-version=3}"  # keeps a rollback possible
 SETTINGS = f"--set=storage={ENGINE},resources.limits.memory=384Mi"
 NODES = [f"node{number}" for number in range(NODE_COUNT)]
 
@@ -23,7 +24,7 @@ def upgrade_from_the_previous_release():
     settle(3)
     key = read_secret(f"{NAME}-cluster-key")
     assert "first upgrade" in attempt("helm", "upgrade", NAME, CHART, SETTINGS, "--set=replicaCount=1").stderr
-    helm("upgrade", NAME, CHART, SETTINGS, "--set=replicaCount=4")
+    helm("upgrade", NAME, CHART, SETTINGS, HOLD_VERSION, "--set=replicaCount=4")
     summary = settle(4)
     assert read_secret(f"{NAME}-cluster-key") == key
     return summary
@@ -32,8 +33,9 @@ def upgrade_from_the_previous_release():
 def a_rejected_upgrade_removes_nobody():
     before = members()
     assert "change only replicaCount" in attempt(
-        "helm", "upgrade", NAME, CHART, SETTINGS, "--set=replicaCount=2,image.tag=other").stderr
-    assert attempt("helm", "upgrade", NAME, CHART, SETTINGS, "--set=replicaCount=1,persistence.size=9Gi").returncode
+        "helm", "upgrade", NAME, CHART, SETTINGS, HOLD_VERSION, "--set=replicaCount=2,image.tag=other").stderr
+    assert attempt("helm", "upgrade", NAME, CHART, SETTINGS, HOLD_VERSION,
+                   "--set=replicaCount=1,persistence.size=9Gi").returncode
     # The log quotes every list with more than one URL.
     wait_for("the list arrives", lambda: all('members" urls=https' in log(pod.name) for pod in before))
     delete_pods(f"{NAME}-2")
