@@ -2,6 +2,7 @@
 
 #include <signal.h>
 
+#include "tests/simulator/scenario/actions.h"
 #include "tests/simulator/scenario/disk_files.h"
 #include "tests/simulator/scenario/lists.h"
 #include "tests/simulator/scenario/monitor.h"
@@ -22,92 +23,11 @@ enum {
     SILENCE_MS = 9000,    /* Longer than an empty node might wait for others before a bootstrap. */
     LATE_NODE_MS = 35000, /* Longer than a leader might wait for a learner. */
     DRAIN_MS = 35000,     /* The longest drain of a node that is not the last one in the list. */
-    LEAVES =
-        SYMPTOM_ELECTION | SYMPTOM_LOST_LEASE | SYMPTOM_UNHEALTHY | SYMPTOM_EXIT | SYMPTOM_DEATH
 };
 
 static int count(unsigned hosts)
 {
     return __builtin_popcount(hosts);
-}
-
-/* ---- the operator's actions ---- */
-
-/* Sets step->spare to an unused machine. Returns false if there is none. */
-static bool choose_spare(struct step *step)
-{
-    const unsigned unused = machine_hosts(ROLE_UNUSED) & RPC_ANY_MEMBER;
-
-    step->spare = unused != 0 ? machine_any(unused, &step->random) : 0;
-    return unused != 0;
-}
-
-/* Runs a `member` command, through the admin socket of a voter or through the API. */
-static void change(struct step *step, const char *verb, uint64_t id, const char *rest)
-{
-    const int via = machine_any(machine_hosts(ROLE_VOTER), &step->random);
-
-    step_announce_change();
-    (void)(task_one_in(&step->random, 3)
-               ? process_ctl("-S %s --timeout 4 member %s %" PRIu64 " %s", machines[via].dir, verb,
-                             id, rest)
-               : RPC_CLUSTER_CTL("member %s %" PRIu64 " %s", verb, id, rest));
-    task_sleep_ms(test_random_below(&step->random, RPC_RETRY_MS));
-}
-
-/* Returns true if the command succeeds. */
-static bool resize_by_command(unsigned hosts)
-{
-    step_announce_change();
-    return process_wait(process_start(
-               0, CONFIG_PROGRAM " --resize-cluster --initial-cluster %s %s --sandbox off",
-               machine_named_urls(hosts).text, config.options)) == 0;
-}
-
-/* As in etcd, a node that looks up its id exits if it finds none. */
-static unsigned joiner_symptoms(void)
-{
-    return config.membership == CONFIG_BY_NAMES ? SYMPTOM_EXIT : 0;
-}
-
-/* Starts an empty node with the options for member `id`, which only --id needs. */
-static void start_new_node(struct step *step, int host, uint64_t id, unsigned listed)
-{
-    machines[host].id = id;
-    /* Argo CD renders the chart without --join. */
-    machines[host].joins = config.membership != CONFIG_BY_FILE || task_one_in(&step->random, 4);
-    monitor_allow(HOST_BIT(host), joiner_symptoms());
-    step_announce_change();
-    machine_configure(host, ROLE_CHANGING, listed);
-    quorum_watch_new_node(host);
-}
-
-static void lose_volume(int host)
-{
-    task_note("host %d loses its volume", host);
-    disk_files_set_lost(HOST_BIT(host), true);
-    machine_erase(host);
-}
-
-/* From now on, no check relies on these voters, and their nodes may end. */
-static void begin_leaving(unsigned hosts)
-{
-    disk_files_set_lost(hosts, true);
-    monitor_allow(hosts, LEAVES);
-}
-
-static void end_leaving(unsigned hosts)
-{
-    monitor_forbid(hosts, LEAVES);
-    disk_files_set_lost(hosts, false);
-}
-
-static void erase(unsigned hosts)
-{
-    step_sleep_ms(0); /* A trial that has cost the quorum must not see a new fault. */
-    FOR_EACH_HOST(host, hosts) {
-        machine_erase(host);
-    }
 }
 
 /* ---- outcomes ---- */
@@ -123,7 +43,7 @@ static void await_voters(struct step *step, unsigned hosts)
         rpc_await_serving(host);
     }
     STEP_AWAIT(step, roster_equals(roster_get(), hosts), UNEQUAL);
-    monitor_forbid(hosts & machine_hosts(ROLE_CHANGING), joiner_symptoms());
+    monitor_forbid(hosts & machine_hosts(ROLE_CHANGING), actions_joiner_symptoms());
     FOR_EACH_HOST(host, hosts) {
         machines[host].role = ROLE_VOTER;
     }
@@ -165,11 +85,11 @@ static void add_by_command(struct step *step, int host, unsigned voters)
     files_path(operands, sizeof(operands), "%s %s", machine_peer_url(host).text,
                task_one_in(&step->random, 3) ? "" : "--learner");
     /* The node starts first, because a command that fails may still have added a voter. */
-    start_new_node(step, host, id, voters);
+    actions_start_new_node(step, host, id, voters);
     task_sleep_ms(ONE_OF_NUMBERS(&step->random, 0, 500));
     for (struct roster now = {0}; (now.voters & HOST_BIT(host)) == 0; now = roster_get()) {
-        change(step, now.ids[host] == 0 ? "add" : "promote", id,
-               now.ids[host] == 0 ? operands : "");
+        actions_change(step, now.ids[host] == 0 ? "add" : "promote", id,
+                       now.ids[host] == 0 ? operands : "");
     }
 }
 
@@ -180,7 +100,7 @@ static void grow(struct step *step, unsigned added)
     lists_declare(voters, &step->random);
     FOR_EACH_HOST(host, added) {
         if (config.is_automatic) {
-            start_new_node(step, host, 0, voters);
+            actions_start_new_node(step, host, 0, voters);
         } else {
             add_by_command(step, host, voters);
         }
@@ -190,7 +110,7 @@ static void grow(struct step *step, unsigned added)
 
 bool membership_add(struct step *step)
 {
-    if (!choose_spare(step)) {
+    if (!actions_choose_spare(step)) {
         return false;
     }
     (void)plan_begin_trial(step);
@@ -204,7 +124,7 @@ static void remove_by_command(struct step *step, int host)
 {
     step->awaited = UNEQUAL;
     for (struct roster now = roster_get(); now.ids[host] != 0; now = roster_get()) {
-        change(step, "remove", now.ids[host], "");
+        actions_change(step, "remove", now.ids[host], "");
     }
 }
 
@@ -252,7 +172,7 @@ static void shrink_by_file(struct step *step, unsigned kept, unsigned surplus, e
 
     /* Release 0.4.0 rejects all new nodes for two minutes after this command. */
     if (task_one_in(&step->random, 4) && machine_old(kept | surplus) == 0) {
-        (void)resize_by_command(kept);
+        (void)actions_resize_by_command(kept);
     }
     FOR_EACH_HOST(host, surplus) {
         machine_hold(host, hold);
@@ -260,7 +180,7 @@ static void shrink_by_file(struct step *step, unsigned kept, unsigned surplus, e
     is_done = await_surplus(step, kept, surplus);
     if (is_done) {
         await_voters(step, kept);
-        erase(surplus);
+        actions_erase(surplus);
     } else {
         step_sleep_ms(0);
         task_note("count: 1 resizes that the operator undoes");
@@ -276,7 +196,7 @@ static void shrink_by_file(struct step *step, unsigned kept, unsigned surplus, e
 static void shrink_by_command(struct step *step, unsigned kept, unsigned surplus)
 {
     if (config.is_automatic) {
-        STEP_AWAIT(step, resize_by_command(kept), UNEQUAL);
+        STEP_AWAIT(step, actions_resize_by_command(kept), UNEQUAL);
     } else {
         remove_by_command(step, __builtin_ctz(surplus));
     }
@@ -284,7 +204,7 @@ static void shrink_by_command(struct step *step, unsigned kept, unsigned surplus
     FOR_EACH_HOST(host, surplus) {
         await_retirement(step, host);
     }
-    erase(surplus);
+    actions_erase(surplus);
 }
 
 /* `emptied` is a host in `kept` that has lost its volume, or 0. */
@@ -292,17 +212,17 @@ static void shrink(struct step *step, unsigned kept, int emptied, enum hold hold
 {
     const unsigned surplus = machine_hosts(ROLE_VOTER) & ~kept;
 
-    begin_leaving(surplus);
+    actions_begin_leaving(surplus);
     lists_declare(kept, &step->random);
     if (emptied != 0) {
-        start_new_node(step, emptied, 0, kept);
+        actions_start_new_node(step, emptied, 0, kept);
     }
     if (config.membership == CONFIG_BY_FILE) {
         shrink_by_file(step, kept, surplus, hold);
     } else {
         shrink_by_command(step, kept, surplus);
     }
-    end_leaving(surplus);
+    actions_end_leaving(surplus);
 }
 
 bool membership_remove(struct step *step)
@@ -324,6 +244,16 @@ bool membership_remove_and_add(struct step *step)
         return false;
     }
     (void)membership_add(step);
+    return true;
+}
+
+bool membership_add_and_remove(struct step *step)
+{
+    if (!membership_add(step)) {
+        return false;
+    }
+    step->hosts = HOST_BIT(step->spare);
+    (void)membership_remove(step);
     return true;
 }
 
@@ -362,9 +292,9 @@ bool membership_resize(struct step *step)
         return false;
     }
     is_emptied = has_file && task_one_in(&step->random, 2) && disk_files_may_lose(host);
-    monitor_allow(is_emptied ? HOST_BIT(host) : 0, LEAVES);
+    monitor_allow(is_emptied ? HOST_BIT(host) : 0, ACTIONS_LEAVING);
     if (is_emptied) {
-        lose_volume(host);
+        actions_lose_volume(host);
         step->spare = host;
     }
     /* A leader that still counts on the lost member may remove another, and be stalled for good. */
@@ -373,7 +303,7 @@ bool membership_resize(struct step *step)
     }
     step_await_thaw();
     shrink(step, kept, step->spare, task_one_in(&step->random, 2) ? HOLD_KILLED : HOLD_STOPPED);
-    monitor_forbid(is_emptied ? HOST_BIT(host) : 0, LEAVES);
+    monitor_forbid(is_emptied ? HOST_BIT(host) : 0, ACTIONS_LEAVING);
     return true;
 }
 
@@ -415,19 +345,19 @@ static void replace_in_place(struct step *step, const struct replacement *replac
     uint64_t id;
 
     (void)plan_begin_trial(step);
-    begin_leaving(HOST_BIT(host));
+    actions_begin_leaving(HOST_BIT(host));
     id = request_successor(step, replacement);
     /* With --auto-membership, a running node deletes its data, and joins again by itself. */
     if (machines[host].role == ROLE_VOTER && !config.is_automatic) {
         STEP_AWAIT(step, (roster_get().voters & HOST_BIT(host)) == 0, UNEQUAL);
-        erase(HOST_BIT(host));
+        actions_erase(HOST_BIT(host));
     }
     if (machines[host].role == ROLE_UNUSED) {
-        start_new_node(step, host, id, voters);
+        actions_start_new_node(step, host, id, voters);
     }
     STEP_AWAIT(step, RPC_CLUSTER_CTL("member replace %s", replacement->operands), UNEQUAL);
     await_voters(step, voters);
-    end_leaving(HOST_BIT(host));
+    actions_end_leaving(HOST_BIT(host));
 }
 
 static void replace_by_move(struct step *step, const struct replacement *replacement)
@@ -449,19 +379,19 @@ static void replace_by_move(struct step *step, const struct replacement *replace
     }
     step_await_thaw();
     (void)plan_begin_trial(step);
-    begin_leaving(old);
+    actions_begin_leaving(old);
     /* The node must be able to find a member, and the old one may be the only one. */
-    start_new_node(step, replacement->new_host, id,
-                   config.is_automatic && count(voters) > 1 ? voters
-                                                            : voters | machine_hosts(ROLE_VOTER));
+    actions_start_new_node(
+        step, replacement->new_host, id,
+        config.is_automatic && count(voters) > 1 ? voters : voters | machine_hosts(ROLE_VOTER));
     STEP_AWAIT(step, RPC_CLUSTER_CTL("member replace %s", replacement->operands), UNEQUAL);
     await_voters(step, voters);
     if (is_running) {
         await_retirement(step, replacement->old_host);
         await_voters(step, voters);
-        erase(old);
+        actions_erase(old);
     }
-    end_leaving(old);
+    actions_end_leaving(old);
 }
 
 static struct replacement prepare_replacement(int old_host, int new_host)
@@ -481,7 +411,7 @@ bool membership_replace(struct step *step)
     const bool may_move =
         config.membership != CONFIG_BY_FILE || machine_old(machine_hosts(ROLE_VOTER)) == 0;
     const bool moves =
-        may_move && !(may_lose && task_one_in(&step->random, 3)) && choose_spare(step);
+        may_move && !(may_lose && task_one_in(&step->random, 3)) && actions_choose_spare(step);
     struct replacement replacement;
 
     if (!moves && !may_lose) {
@@ -491,7 +421,7 @@ bool membership_replace(struct step *step)
     replacement = prepare_replacement(step->host, moves ? step->spare : step->host);
     step_await_thaw();
     if (may_lose && task_one_in(&step->random, 3)) {
-        lose_volume(step->host);
+        actions_lose_volume(step->host);
     }
     (moves ? replace_by_move : replace_in_place)(step, &replacement);
     return true;
@@ -499,7 +429,7 @@ bool membership_replace(struct step *step)
 
 void membership_replace_volume(struct step *step)
 {
-    lose_volume(step->host);
+    actions_lose_volume(step->host);
     step->spare = step->host;
     (void)plan_begin_trial(step);
     if (!config.is_automatic) {
@@ -544,7 +474,7 @@ bool membership_readdress(struct step *step)
     for (struct roster now = roster_get(); now.moved != 0; now = roster_get()) {
         const int host = machine_any(now.moved, &step->random);
 
-        change(step, "update", now.ids[host], machine_peer_url(host).text);
+        actions_change(step, "update", now.ids[host], machine_peer_url(host).text);
     }
     await_voters(step, voters);
     monitor_forbid(restarted, step->kind->symptoms);
@@ -561,6 +491,55 @@ bool membership_drain(struct step *step)
     step_sleep_ms(test_random_below(&step->random, GRACE_MS));
     machine_release(step->host, HOLD_STOPPED);
     await_voters(step, machine_hosts(ROLE_VOTER));
+    return true;
+}
+
+static bool is_calm_since(uint64_t since_ms)
+{
+    const struct plan_state state = plan_state();
+    unsigned affected = state.broken | state.hidden;
+
+    FOR_EACH_HOST(host, RPC_ANY_MEMBER) {
+        affected |= state.cut[host];
+    }
+    return affected == 0 && state.is_steady && step_faults.changed_ms <= since_ms;
+}
+
+bool membership_drain_and_replace(struct step *step)
+{
+    const unsigned voters = machine_hosts(ROLE_VOTER);
+    const unsigned others = voters & ~HOST_BIT(step->host);
+    uint64_t lost_ms;
+    int drained;
+
+    step_await_thaw();
+    if (count(others) != 2 || machine_old(voters) != 0 || !disk_files_may_lose(step->host)) {
+        return false;
+    }
+    /* The first listed node has rules of its own. */
+    drained =
+        task_one_in(&step->random, 2) ? __builtin_ctz(others) : machine_any(others, &step->random);
+    actions_lose_volume(step->host);
+    step->spare = step->host;
+    lost_ms = task_now_ms();
+    task_sleep_ms(STEP_NOTICE_MS);
+    step_await_thaw();
+    actions_begin_leaving(HOST_BIT(drained));
+    machine_hold(drained, HOLD_STOPPED);
+    actions_start_new_node(step, step->host, 0, voters);
+    STEP_AWAIT(step, machines[drained].pid == 0 || !is_calm_since(lost_ms), "a drain does not end");
+    if (is_calm_since(lost_ms)) {
+        task_note("count: 1 drains that outlast a replacement");
+        STEP_AWAIT(step, rest_get(step->host, "/readyz") == 200 || !is_calm_since(lost_ms),
+                   "a drain has cost the quorum of a replacement");
+    }
+    STEP_AWAIT(step,
+               machines[drained].pid == 0 || task_now_ms() > lost_ms + STEP_NOTICE_MS + GRACE_MS,
+               "a drain does not end");
+    step_note_fault(true);
+    machine_release(drained, HOLD_STOPPED);
+    await_voters(step, voters);
+    actions_end_leaving(HOST_BIT(drained));
     return true;
 }
 

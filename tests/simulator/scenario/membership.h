@@ -16,6 +16,9 @@ bool membership_remove(struct step *step);
 /* Does both. */
 bool membership_remove_and_add(struct step *step);
 
+/* Adds a member, and removes the same one, whose options still say that it joins. */
+bool membership_add_and_remove(struct step *step);
+
 /* Declares any other size. Surplus nodes may be killed, and another may lose its volume. */
 bool membership_resize(struct step *step);
 
@@ -33,6 +36,9 @@ bool membership_readdress(struct step *step);
 
 /* Sends SIGTERM to a voter, waits until it exits, and starts it again. */
 bool membership_drain(struct step *step);
+
+/* Drains one of three nodes while another replaces its lost volume. */
+bool membership_drain_and_replace(struct step *step);
 
 /* With a list file, stops the nodes for good, one after another. Checks that each drain ends. */
 void membership_stop_all(void);
