@@ -27,6 +27,7 @@
 #define ASTERISK  512u  /* The path is "*", which is valid only with OPTIONS. */
 #define TE        1024u /* The TE header, whose only valid value is "trailers". */
 #define FORBIDDEN 2048u /* A connection-specific HTTP/1 header, which HTTP/2 forbids. */
+#define COMMON    4096u /* A frequent header, whose name then needs no other check. */
 
 static unsigned flag_for_name(const uint8_t *name, size_t name_bytes)
 {
@@ -43,6 +44,9 @@ static unsigned flag_for_name(const uint8_t *name, size_t name_bytes)
         ROW(":scheme", SCHEME),
         ROW(":path", PATH),
         ROW(":authority", AUTHORITY),
+        ROW("content-type", COMMON),
+        ROW("user-agent", COMMON),
+        ROW("grpc-timeout", COMMON),
         ROW("host", HOST),
         ROW("content-length", LENGTH),
         ROW("te", TE),
@@ -66,10 +70,10 @@ static unsigned flag_for_name(const uint8_t *name, size_t name_bytes)
 }
 
 /*
- * Checks a header's value. Every request may repeat a long token, so this skips eight printable
- * ASCII characters at a time, and leaves only the rest to nghttp2.
+ * Returns the length of a start of the text whose characters lie between `lowest` and '~'. Every
+ * request may repeat a long token, so this checks eight at a time, and leaves the rest to nghttp2.
  */
-static bool is_valid_value(const uint8_t *value, size_t value_bytes)
+static size_t skip_plain(const uint8_t *value, size_t value_bytes, uint8_t lowest)
 {
     const uint64_t ones = UINT64_MAX / 0xff;
     size_t at = 0;
@@ -77,18 +81,19 @@ static bool is_valid_value(const uint8_t *value, size_t value_bytes)
     for (; at + sizeof(uint64_t) <= value_bytes; at += sizeof(uint64_t)) {
         const uint64_t word = ms_le_get_u64(value + at);
 
-        /* A byte's high bit ends up set if the byte is below ' ' or above '~'. */
-        if ((((word - ones * ' ') | (word + ones) | word) & ones * 0x80) != 0) {
+        /* A byte's high bit ends up set if the byte is below `lowest` or above '~'. */
+        if ((((word - ones * lowest) | (word + ones) | word) & ones * 0x80) != 0) {
             break;
         }
     }
-    return nghttp2_check_header_value(value + at, value_bytes - at) != 0;
+    return at;
 }
 
 static bool read_value(struct h2_header_check *check, unsigned flag, const uint8_t *value,
                        size_t value_bytes)
 {
     const struct ms_bytes text = ms_bytes_of(value, value_bytes);
+    size_t at;
 
     switch (flag) {
     case METHOD:
@@ -97,7 +102,8 @@ static bool read_value(struct h2_header_check *check, unsigned flag, const uint8
         return nghttp2_check_method(value, value_bytes) != 0;
     case PATH:
         check->flags |= ms_bytes_equal_text(text, "*") ? ASTERISK : 0;
-        return value_bytes > 0 && nghttp2_check_path(value, value_bytes) != 0 &&
+        at = skip_plain(value, value_bytes, '!');
+        return value_bytes > 0 && nghttp2_check_path(value + at, value_bytes - at) != 0 &&
                (value[0] == '/' || (check->flags & ASTERISK) != 0);
     case LENGTH:
         check->has_length =
@@ -105,11 +111,13 @@ static bool read_value(struct h2_header_check *check, unsigned flag, const uint8
             ms_decimal_parse((const char *)value, value_bytes, &check->length_bytes);
         return check->has_length;
     case TE:
-        return value_bytes == 8 && strncasecmp((const char *)value, "trailers", 8) == 0;
+        return ms_bytes_equal_text(text, "trailers") ||
+               (value_bytes == 8 && strncasecmp((const char *)value, "trailers", 8) == 0);
     case FORBIDDEN:
         return false;
     default:
-        return is_valid_value(value, value_bytes);
+        at = skip_plain(value, value_bytes, ' ');
+        return nghttp2_check_header_value(value + at, value_bytes - at) != 0;
     }
 }
 

@@ -65,8 +65,14 @@ static void save_trailers(struct http2_stream *stream, const struct response *re
     for (size_t i = 0; i < stream->trailer_count; i++) {
         nghttp2_nv *field = &stream->trailers[i];
 
-        field->value =
-            (uint8_t *)h2o_strdup(&stream->pool, (char *)field->value, field->valuelen).base;
+        /* Nearly every trailer is the status of a successful call. */
+        if (field->valuelen == 1 && field->value[0] == '0') {
+            field->value = (uint8_t *)"0";
+            field->flags |= NGHTTP2_NV_FLAG_NO_COPY_VALUE;
+        } else {
+            field->value =
+                (uint8_t *)h2o_strdup(&stream->pool, (char *)field->value, field->valuelen).base;
+        }
     }
 }
 

@@ -145,7 +145,10 @@ struct http2_stream {
     bool response_started; /* The response headers have been submitted. */
     bool response_ended;
     size_t trailer_count;
-    nghttp2_nv trailers[RESPONSE_TRAILERS_MAX]; /* Must be last, because it is not cleared. */
+    size_t text_count;
+    /* The arrays must be last, because they are not cleared. */
+    nghttp2_nv trailers[RESPONSE_TRAILERS_MAX];
+    nghttp2_rcbuf *texts[12]; /* Owned references to the first of its header names and values. */
 };
 
 /* Schedules all submitted frames to be sent at the end of this event loop iteration. */

@@ -26,6 +26,9 @@
 /* Memory that one header uses in the request's pool, in addition to its name and value. */
 #define HEADER_MEMORY_BYTES 160
 
+/* A longer text is copied, because nghttp2's buffer can be several times as large as the text. */
+#define SHARED_TEXT_BYTES_MAX 128
+
 /*
  * Fixed amount of memory that each open stream is assumed to use. Its headers are counted
  * separately.
@@ -104,6 +107,9 @@ void http2_stream_destroy(struct http2_stream *stream)
     http_send_queue_clear(&stream->base.send_queue);
     /* If the response is still pending, clearing the request's memory pool calls on_gone. */
     h2o_mem_clear_pool(&stream->pool);
+    for (size_t i = 0; i < stream->text_count; i++) {
+        nghttp2_rcbuf_decref(stream->texts[i]);
+    }
     drop_body(stream);
     stream->connection->body_bytes -= stream->retained_bytes;
     http_tally_remove(&stream->connection->base->streams, stream->held_bytes);
@@ -165,34 +171,51 @@ static int on_stream_close(nghttp2_session *session, int32_t id, uint32_t code, 
 
 /* ---- headers ---- */
 
-static struct ms_bytes copy_text(struct http2_stream *stream, nghttp2_vec text)
+/* A header's name or value, which is followed by a zero byte. */
+struct text {
+    nghttp2_rcbuf *buffer;
+    nghttp2_vec bytes;
+};
+
+/* Returns bytes that last as long as the stream. Most are in the table of the header compression.
+ */
+static struct ms_bytes keep_text(struct http2_stream *stream, const struct text *text)
 {
-    return http_text_of(h2o_strdup(&stream->pool, (const char *)text.base, text.len));
+    if (text->bytes.len > SHARED_TEXT_BYTES_MAX ||
+        stream->text_count == sizeof(stream->texts) / sizeof(stream->texts[0])) {
+        return http_text_of(
+            h2o_strdup(&stream->pool, (const char *)text->bytes.base, text->bytes.len));
+    }
+    nghttp2_rcbuf_incref(text->buffer);
+    stream->texts[stream->text_count++] = text->buffer;
+    return ms_bytes_of(text->bytes.base, text->bytes.len);
 }
 
-static void add_header(struct http2_stream *stream, nghttp2_vec name, nghttp2_vec value)
+static void add_header(struct http2_stream *stream, const struct text *name,
+                       const struct text *value)
 {
-    const struct ms_bytes name_text = ms_bytes_of(name.base, name.len);
+    const struct ms_bytes name_text = ms_bytes_of(name->bytes.base, name->bytes.len);
 
-    account_memory(stream, name.len + value.len + HEADER_MEMORY_BYTES);
+    account_memory(stream, name->bytes.len + value->bytes.len + HEADER_MEMORY_BYTES);
     if (ms_bytes_equal_text(name_text, ":method")) {
-        stream->base.method = copy_text(stream, value);
+        stream->base.method = keep_text(stream, value);
     } else if (ms_bytes_equal_text(name_text, ":path")) {
-        stream->input.target = copy_text(stream, value);
+        stream->input.target = keep_text(stream, value);
     } else if (ms_bytes_equal_text(name_text, ":authority")) {
-        stream->base.authority = copy_text(stream, value);
+        stream->base.authority = keep_text(stream, value);
     } else if (!ms_bytes_equal_text(name_text, ":scheme") &&
                !ms_bytes_equal_text(name_text, "te")) {
         /* ":scheme" and "te" are not stored, because nothing reads them after validation. */
-        const h2o_token_t *token = h2o_lookup_token((const char *)name.base, name.len);
-        const char *text = (const char *)copy_text(stream, value).data;
+        const h2o_token_t *token =
+            h2o_lookup_token((const char *)name_text.data, name_text.len_bytes);
+        const char *text = (const char *)keep_text(stream, value).data;
 
         if (token != NULL) {
-            h2o_add_header(&stream->pool, &stream->headers, token, NULL, text, value.len);
+            h2o_add_header(&stream->pool, &stream->headers, token, NULL, text, value->bytes.len);
         } else {
             h2o_add_header_by_str(&stream->pool, &stream->headers,
-                                  (const char *)copy_text(stream, name).data, name.len, 0, NULL,
-                                  text, value.len);
+                                  (const char *)keep_text(stream, name).data, name_text.len_bytes,
+                                  0, NULL, text, value->bytes.len);
         }
     }
 }
@@ -216,7 +239,7 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame, nghtt
     h2_header_check_add(&stream->header_check, name_text.base, name_text.len, value_text.base,
                         value_text.len);
     if (stream->header_bytes <= HTTP2_HEADER_LIST_BYTES_MAX && !stream->has_headers) {
-        add_header(stream, name_text, value_text);
+        add_header(stream, &(struct text){name, name_text}, &(struct text){value, value_text});
     }
     return 0;
 }

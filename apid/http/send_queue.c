@@ -16,7 +16,11 @@ struct http_chunk *http_chunk_create(size_t capacity_bytes)
 {
     struct http_chunk *chunk = h2o_mem_alloc(sizeof(*chunk) + capacity_bytes);
 
-    *chunk = (struct http_chunk){.bytes = chunk->buf, .counted_bytes = capacity_bytes};
+    /* An initializer would compile to calloc(), which bypasses malloc's per-thread cache. */
+    chunk->next = NULL;
+    chunk->bytes = chunk->buf;
+    chunk->len_bytes = chunk->spare_bytes = 0;
+    chunk->counted_bytes = capacity_bytes;
     return chunk;
 }
 

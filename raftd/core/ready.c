@@ -264,7 +264,15 @@ void raft_ready_release(struct raft *raft, struct raft_ready *ready)
     raft_slice_release(&ready->entries);
     raft_slice_release(&ready->committed);
     raft_snapshot_release(ready->snapshot);
-    core_list_clear(alloc, &messages);
+    if (raft->messages.items == NULL) {
+        /* The next event needs such an array again, and it is too large for malloc's fast path. */
+        while (messages.count > 0) {
+            raft_message_release(alloc, &messages.items[--messages.count]);
+        }
+        raft->messages = messages;
+    } else {
+        core_list_clear(alloc, &messages);
+    }
     if (ready->read_states != NULL) {
         alloc->free(alloc->ctx, ready->read_states);
     }

@@ -38,9 +38,9 @@ void raft_basic_status(const struct raft *raft, struct raft_basic_status *out)
         .is_learner = raft->is_learner,
         .sole_voter = tracker_is_sole_voter(&raft->tracker, raft->id),
         .is_repairing = raft->repair_id != 0,
+        .term_committed =
+            raft->state == RAFT_STATE_LEADER && raft->log.committed >= raft->term_first_index,
     };
-    out->term_committed = raft->state == RAFT_STATE_LEADER &&
-                          raftlog_term_or_zero(&raft->log, raft->log.committed) == raft->term;
 }
 
 void raft_status(const struct raft *raft, struct raft_status *out)

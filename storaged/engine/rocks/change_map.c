@@ -4,6 +4,7 @@
  */
 #include "storaged/engine/rocks/change_map.h"
 
+#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -11,6 +12,9 @@
  * Initial size of the hash table, which is enough for the keys changed by a typical engine batch.
  */
 #define INITIAL_KEYS 256
+
+/* Only its secret is used. All maps share it, so that an item keeps its hash when it moves. */
+static struct ms_hash_table hasher;
 
 static size_t item_bytes(const struct ms_kv *kv)
 {
@@ -26,7 +30,8 @@ struct rocks_change_item *rocks_change_item_create(const struct engine_change *c
     if (item == NULL) {
         return NULL;
     }
-    *item = (struct rocks_change_item){.change = *change};
+    *item = (struct rocks_change_item){.hash = ms_hash_table_hash(&hasher, kv->key, kv->key_bytes),
+                                       .change = *change};
     memcpy(item->data, kv->key, kv->key_bytes);
     if (kv->value != NULL) {
         memcpy(item->data + kv->key_bytes, kv->value, kv->value_bytes);
@@ -45,8 +50,16 @@ static uint64_t hash_of(const struct ms_hash_table *table, const struct ms_hash_
     return MS_CONTAINER_OF(node, const struct rocks_change_item, by_key)->hash;
 }
 
+static void init_hasher(void)
+{
+    ms_hash_table_init(&hasher, hash_of);
+}
+
 int rocks_change_map_init(struct rocks_change_map *map)
 {
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+
+    (void)pthread_once(&once, init_hasher);
     map->bytes = 0;
     ms_queue_init(&map->by_age);
     ms_hash_table_init(&map->by_key, hash_of);
@@ -96,8 +109,7 @@ void rocks_change_map_add(struct rocks_change_map *map, struct rocks_change_item
 {
     const struct ms_kv *kv = &item->change.kv;
 
-    item->hash = ms_hash_table_hash(&map->by_key, kv->key, kv->key_bytes);
-    free(take(map, lookup(map, item->hash, kv->key, kv->key_bytes)));
+    free(rocks_change_map_take_like(map, item));
     /* Adding cannot fail, because rocks_change_map_init() has already allocated the hash table. */
     (void)ms_hash_table_add(&map->by_key, &item->by_key);
     ms_queue_append(&map->by_age, &item->by_age);
@@ -108,7 +120,9 @@ struct rocks_change_item *rocks_change_map_find(struct rocks_change_map *map, co
                                                 size_t key_bytes)
 {
     struct rocks_change_item *item =
-        lookup(map, ms_hash_table_hash(&map->by_key, key, key_bytes), key, key_bytes);
+        map->by_key.count > 0
+            ? lookup(map, ms_hash_table_hash(&hasher, key, key_bytes), key, key_bytes)
+            : NULL;
 
     if (item != NULL) {
         ms_queue_remove(&item->by_age);
@@ -120,7 +134,13 @@ struct rocks_change_item *rocks_change_map_find(struct rocks_change_map *map, co
 struct rocks_change_item *rocks_change_map_take(struct rocks_change_map *map, const uint8_t *key,
                                                 size_t key_bytes)
 {
-    return take(map, lookup(map, ms_hash_table_hash(&map->by_key, key, key_bytes), key, key_bytes));
+    return take(map, lookup(map, ms_hash_table_hash(&hasher, key, key_bytes), key, key_bytes));
+}
+
+struct rocks_change_item *rocks_change_map_take_like(struct rocks_change_map *map,
+                                                     const struct rocks_change_item *like)
+{
+    return take(map, lookup(map, like->hash, like->data, like->change.kv.key_bytes));
 }
 
 struct rocks_change_item *rocks_change_map_take_oldest(struct rocks_change_map *map)

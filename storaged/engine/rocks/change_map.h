@@ -35,7 +35,10 @@ struct rocks_change_map {
     size_t bytes;           /* Total size of all items. */
 };
 
-/* Returns a new item with a copy of `change`, whose value may be NULL. NULL means no memory. */
+/*
+ * Returns a new item with a copy of `change`, whose value may be NULL. NULL means no memory. A map
+ * must have been initialized before.
+ */
 struct rocks_change_item *rocks_change_item_create(const struct engine_change *change);
 
 /* Initializes an empty map. Returns MS_OK or MS_ENOMEM. */
@@ -60,6 +63,10 @@ struct rocks_change_item *rocks_change_map_find(struct rocks_change_map *map, co
 /* Removes and returns the item for `key`, which the caller then owns, or returns NULL. */
 struct rocks_change_item *rocks_change_map_take(struct rocks_change_map *map, const uint8_t *key,
                                                 size_t key_bytes);
+
+/* Like rocks_change_map_take() with the key of another item, which saves hashing it. */
+struct rocks_change_item *rocks_change_map_take_like(struct rocks_change_map *map,
+                                                     const struct rocks_change_item *like);
 
 /*
  * Removes and returns the least recently used item, which the caller then owns. Returns NULL if the

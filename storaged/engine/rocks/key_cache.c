@@ -91,8 +91,7 @@ void rocks_key_cache_take_all(struct rocks_key_cache *cache, struct rocks_change
     struct rocks_change_item *item;
 
     while ((item = rocks_change_map_take_oldest(from)) != NULL) {
-        struct rocks_change_item *old =
-            rocks_change_map_take(&cache->map, item->change.kv.key, item->change.kv.key_bytes);
+        struct rocks_change_item *old = rocks_change_map_take_like(&cache->map, item);
 
         if (old != NULL && !old->change.tombstone) {
             rocks_change_map_add(&cache->replaced, old);
