@@ -82,7 +82,7 @@ for argument in "${@:-build}"; do
     case $argument in
     build) packages=$build ;;
     test) packages="$build gcc libcriterion-dev curl openssl iproute2 socat util-linux python3 python3-etcd3
-python3-cryptography python3-etcd3gw tzdata dpkg-dev git gpg gpg-agent" ;;
+python3-cryptography python3-etcd3gw tzdata dpkg-dev git gpg gpg-agent zsh fish" ;;
     deb) packages="$build dpkg-dev" ;;
     image) packages="$build python3 ca-certificates" ;;
     dist) packages="$build python3 ca-certificates dpkg-dev patchelf" ;;

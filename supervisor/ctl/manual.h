@@ -29,7 +29,13 @@ int ctl_manual(const struct ctl_command *commands);
 int ctl_node_manual(const struct ctl_command *commands);
 
 /* Prints the bash completion script for both programs. Returns the exit status. */
-int ctl_completion(const struct ctl_command *commands);
+int ctl_completion_bash(const struct ctl_command *commands);
+
+/* The same for zsh. */
+int ctl_completion_zsh(const struct ctl_command *commands);
+
+/* The same for fish. */
+int ctl_completion_fish(const struct ctl_command *commands);
 
 /* Flushes standard output and returns the exit status. Reports an error if any output failed. */
 int ctl_manual_end(void);

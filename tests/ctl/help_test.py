@@ -66,6 +66,19 @@ class Help(Case):
         self.assertEqual(self.complete("metastorectl", "role", "grant-permission", "--from-key", "--j"), ["--json"])
         self.assertEqual(self.complete("metastorectl", "lock", "k", "--", "ls", "--"), [])
 
+    def test_zsh_and_fish_complete_like_bash(self):
+        zsh = 'compdef() {}; compadd() { print -l -- ${(M)offer:#$PREFIX*} }; source <("$0" completion zsh); ' \
+              'words=("$@") CURRENT=$# PREFIX=${@[-1]}; _metastore'
+        fish = '$argv[1] completion fish | source; complete -C "$argv[2]" | string replace -r "\\t.*" ""; true'
+        for line in ["metastorectl ", "metastorectl -e get lease k", "metastorectl put k --if", "metastorectl get -o ",
+                     "metastorectl role grant-permission --from-key --j", "metastorectl completion ", "metastore --st"]:
+            words = line.split(" ")
+            expected = self.complete(*words)
+            self.assertTrue(expected, line)
+            self.assertCountEqual(self.execute("zsh", "-fc", zsh, CTL, *words).split(), expected, line)
+            offered = self.execute("fish", "--no-config", "-c", fish, CTL, line, HOME=self.dir).split()
+            self.assertCountEqual([word for word in offered if word.startswith(words[-1])], expected, line)
+
     def test_usage_errors_name_the_problem(self):
         for line, expected in {
             "get": "get KEY", "put a b c": "put KEY", "get k --ttl 1": "--ttl", "get k --rev 1": "--rev",

@@ -19,6 +19,7 @@ test_lifecycle() {
     metastorectl put /kept yes
     metastorectl status
     ls /usr/share/man/man1/metastore{,ctl}.1.gz /usr/share/bash-completion/completions/metastore{,ctl}
+    ls -L /usr/share/zsh/vendor-completions/_metastore /usr/share/fish/vendor_completions.d/metastore{,ctl}.fish
     ls -L /usr/share/doc/metastore/{LICENSE,NOTICE,CHANGELOG.md} "$(sed -n 's|^Documentation=.*file://||p' /lib/systemd/system/metastore.service)"
 
     before=$(main_pid)
