@@ -1,5 +1,6 @@
 #include "apid/apid.h"
 
+#include "apid/slow/certificates.h"
 static void *watch(void *loop, int fd, void (*on_readable)(void *ctx), void *ctx,
                    struct ms_err *err)
 {
@@ -33,13 +34,16 @@ static void count_events(void *ctx, const struct watch_stream *stream,
                          const struct watch_message *message)
 {
     struct activity *activity = &((struct apid *)ctx)->activity;
+    uint64_t *amounts = activity_of(activity, stream->client, stream->user);
 
+    amounts[V3_MEASURE_EVENTS] += message->count;
     for (size_t i = 0; i < message->count; i++) {
         const struct ms_event *event = &message->events[i]->event;
         const struct ms_kv *kv = &event->kv;
         const size_t bytes = kv->key_bytes + kv->value_bytes +
                              (message->has_prev && event->has_prev ? event->prev.value_bytes : 0);
 
+        amounts[V3_MEASURE_BYTES] += bytes;
         if (activity_wants(activity, V3_MEASURE_EVENTS, bytes)) {
             const struct activity_item item = {
                 stream->client, stream->user, {kv->key, kv->key_bytes}};
@@ -47,6 +51,14 @@ static void count_events(void *ctx, const struct watch_stream *stream,
             activity_record(activity, V3_MEASURE_EVENTS, bytes, &item);
         }
     }
+}
+
+static void *on_certificate(void *ctx, const SSL *session, const struct sockaddr *address)
+{
+    const struct activity *activity = &((struct apid *)ctx)->activity;
+    struct certificate_table *table = activity_certificates(activity, activity->instance);
+
+    return table != NULL ? certificates_connect(table, session, address) : NULL;
 }
 
 static void count_replay(void *ctx, const struct watch_stream *stream, struct ms_bytes key,
@@ -158,6 +170,8 @@ int apid_init(struct apid *apid, const struct http_options *http, const struct s
     http_options.on_credentials = on_credentials;
     http_options.on_blocked = apid->audit != NULL ? on_blocked : NULL;
     http_options.on_group_size = on_group_size;
+    http_options.on_certificate = on_certificate;
+    http_options.on_certificate_closed = certificates_disconnect;
     http_options.ctx = apid;
     MS_TRY(http_create(&http_options, &apid->http, err));
     store_options.value_bytes_max = rest->body_max;

@@ -100,6 +100,9 @@ void http_client_socket_address(const struct http_exchange *exchange, struct soc
 /* Returns the common name of the verified client certificate. It is empty if there is none. */
 struct ms_bytes http_client_name(const struct http_exchange *exchange);
 
+/* Returns the memo of the request's connection. */
+struct http_client_memo *http_client_memo(const struct http_exchange *exchange);
+
 /* Allocates memory from the request's pool. The memory is freed when the request ends. */
 void *http_alloc(struct http_exchange *exchange, size_t size_bytes);
 

@@ -15,6 +15,16 @@
 #define HTTP_GROUPS_MAX 1024
 
 struct http_exchange;
+struct sockaddr;
+struct ssl_st;
+
+/* What apid/slow/activity.h has found out about a connection's client. It is initially zero. */
+struct http_client_memo {
+    uint64_t period;
+    uint64_t name_hash;
+    uint64_t *amounts;
+    uint32_t user;
+};
 
 struct http_options {
     size_t body_max; /* Maximum size of a request body. Larger bodies are rejected with 413. */
@@ -86,6 +96,14 @@ struct http_options {
     size_t (*fewest_connections)(void *ctx);
     /* Optional callback, for each change of the number of connections in a group. */
     void (*on_group_size)(void *ctx, uint32_t group, size_t connections);
+    /*
+     * Optional callback for a client whose certificate has been verified. `address` has the family
+     * AF_UNSPEC unless it is an IP address. A result other than NULL is passed to
+     * on_certificate_closed when the connection ends.
+     */
+    void *(*on_certificate)(void *ctx, const struct ssl_st *session,
+                            const struct sockaddr *address);
+    void (*on_certificate_closed)(void *handle);
     void *ctx;
 };
 

@@ -63,7 +63,8 @@ static void count_activity(const struct call *call, size_t response_bytes)
     const struct api_request *request = &call->request;
     const size_t bytes = request->key_bytes + request->value_bytes + response_bytes;
 
-    if (call->method != NULL && activity_wants(call->rest->activity, V3_MEASURE_REQUESTS, bytes)) {
+    if (call->method != NULL &&
+        activity_count_request(call->rest->activity, call->exchange, call->user, bytes)) {
         const struct activity_item item = {
             call->exchange, call->user, {request->key, request->key_bytes}};
 
@@ -88,7 +89,7 @@ void call_respond(const struct call *call, const struct response *original)
     }
     ms_metrics_count_request(rest->metrics, route, response.status);
     duration_ns = ms_clock_elapsed_ns(call->started, ms_clock_now());
-    ms_metrics_observe_request(rest->metrics, route, duration_ns);
+    ms_metrics_observe_request(rest->metrics, route, response.status, duration_ns);
     if (slow_log_is_slow(rest->slow_log, duration_ns)) {
         report_slow(call, response.status, duration_ns);
     }

@@ -51,6 +51,14 @@ static void on_changed(void *ctx, const struct store_result *result)
     call_respond(call, &response);
 }
 
+static void request_change(struct change_call *change)
+{
+    const struct rest *rest = change->call.rest;
+
+    activity_record_member_request(rest->activity, change->call.user, &change->change);
+    store_change_member(rest->store, &change->change);
+}
+
 static void on_key_read(void *ctx, const struct store_result *result)
 {
     struct change_call *change = ctx;
@@ -61,7 +69,7 @@ static void on_key_read(void *ctx, const struct store_result *result)
     if (result->op->keys > 0) {
         call_reject(&change->call, API_ERROR_MEMBER_IS_KEY);
     } else {
-        store_change_member(change->call.rest->store, &change->change);
+        request_change(change);
     }
 }
 
@@ -87,7 +95,7 @@ void members_start(const struct call *call)
         .peer_url_bytes = request->peer_url_bytes,
     };
     if (is_add) {
-        store_change_member(call->rest->store, &change->change);
+        request_change(change);
         return;
     }
     change->op = (struct ms_op){.kind = MS_OP_RANGE,

@@ -87,6 +87,6 @@ bool ms_event_filter_matches(const struct ms_event_filter *filter,
                              const struct ms_node_event *event)
 {
     return (filter->kinds == 0 || (filter->kinds & (1u << event->kind)) != 0) &&
-           event->last_time_ms >= filter->since_ms &&
+           (filter->hidden & (1u << event->kind)) == 0 && event->last_time_ms >= filter->since_ms &&
            (filter->until_ms == 0 || event->time_ms <= filter->until_ms);
 }

@@ -44,8 +44,13 @@
     X(BACKUP,          "backup",          MS_EVENT_BY(STORAGED),                      1, 5)  \
     X(STANDBY,         "standby",         MS_EVENT_BY(STORAGED),                      1, 0)  \
     X(SLOW,            "slow",            MS_EVENT_BY(RAFTD),                         1, 0)  \
-    X(HISTORY,         "history",         MS_EVENT_BY(STORAGED),                      1, 0)
+    X(HISTORY,         "history",         MS_EVENT_BY(STORAGED),                      1, 0)  \
+    X(REQUEST,         "request",         MS_EVENT_BY(APID),                          2, 10) \
+    X(UNDO,            "undo",            MS_EVENT_BY(APID),                          1, 20)
 /* clang-format on */
+
+/* The kinds that name users and addresses, which only root may read through the API. */
+#define MS_EVENT_KINDS_FOR_ROOT (1u << MS_EVENT_REQUEST | 1u << MS_EVENT_UNDO)
 
 enum ms_event_kind {
 #define MS_EVENT_ENUM(id, name, workers, weight, burst) MS_EVENT_##id,
@@ -113,6 +118,7 @@ struct ms_event_filter {
     uint64_t since_ms; /* Unix time, inclusive */
     uint64_t until_ms; /* Unix time, inclusive, or 0 for no limit */
     uint32_t kinds;    /* one bit per enum ms_event_kind, or 0 for all kinds */
+    uint32_t hidden;   /* the same for the kinds that never match */
     uint64_t limit;    /* number of newest matches to keep, or 0 for all */
 };
 

@@ -124,6 +124,7 @@ void ms_usage_add(struct ms_usage *usage, enum ms_usage_list list, const struct 
         return;
     }
     if (table->last == NULL || compare_name(table->last, row->name) != 0) {
+        usage->estimates_keys |= load > 0 && table->bytes > MS_USAGE_TABLE_BYTES;
         table->last = find_entry(table, row->name);
     }
     if (table->last == NULL) {
@@ -161,6 +162,12 @@ bool ms_usage_add_key(struct ms_usage *usage, const struct v3_usage_row *row)
     return true;
 }
 
+void ms_usage_add_client(struct ms_usage *usage, const struct v3_usage_row *row)
+{
+    add_numbers(&usage->total, row);
+    ms_usage_add(usage, MS_USAGE_CLIENTS, row);
+}
+
 static void merge_list(struct ms_usage *usage, enum ms_usage_list list,
                        const struct v3_usage_row *rows, size_t count)
 {
@@ -171,6 +178,10 @@ static void merge_list(struct ms_usage *usage, enum ms_usage_list list,
 
 void ms_usage_merge(struct ms_usage *usage, const struct v3_usage_response *response)
 {
+    /* A list of the maximum length may lack rows that other members have. */
+    usage->estimates_keys |= !response->has_exact_keys || response->keys.count == MS_USAGE_ROWS_MAX;
+    usage->estimates_clients |=
+        !response->has_exact_clients || response->clients.count == MS_USAGE_ROWS_MAX;
     if (response->total != NULL) {
         add_numbers(&usage->total, response->total);
     }
@@ -202,6 +213,8 @@ static size_t report_list(struct ms_usage *usage, enum ms_usage_list list, struc
 int ms_usage_report(struct ms_usage *usage, struct v3_arena *arena, struct v3_usage_response *out)
 {
     out->total = &usage->total;
+    out->has_exact_keys = !usage->estimates_keys;
+    out->has_exact_clients = !usage->estimates_clients;
     out->prefixes.count = report_list(usage, MS_USAGE_PREFIXES, arena, &out->prefixes.items);
     out->subprefixes.count =
         report_list(usage, MS_USAGE_SUBPREFIXES, arena, &out->subprefixes.items);

@@ -43,6 +43,8 @@ struct ms_usage {
     struct v3_usage_row total;
     struct ms_usage_table tables[MS_USAGE_LIST_COUNT];
     bool is_out_of_memory;
+    bool estimates_keys;    /* The load of the keys and prefixes is not exact. */
+    bool estimates_clients; /* The same for the clients and the total. */
 };
 
 /* Starts with empty tables. */
@@ -59,6 +61,9 @@ void ms_usage_add(struct ms_usage *usage, enum ms_usage_list list, const struct 
  * and adds nothing, if the key does not have the requested prefix.
  */
 bool ms_usage_add_key(struct ms_usage *usage, const struct v3_usage_row *row);
+
+/* Adds to a client and to the total. */
+void ms_usage_add_client(struct ms_usage *usage, const struct v3_usage_row *row);
 
 /* Adds all rows of another member's response. */
 void ms_usage_merge(struct ms_usage *usage, const struct v3_usage_response *response);

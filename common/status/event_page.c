@@ -13,6 +13,7 @@
 #include "common/node/files.h"
 #include "common/os/file.h"
 #include "common/os/shm.h"
+#include "common/status/member_names.h"
 
 #define FORMAT_SEED    UINT64_C(0x31544e455645534d)
 #define CHECKSUM_BYTES 8
@@ -121,6 +122,10 @@ static int compare_sequences(const void *one, const void *other)
 
 static struct v3_node_event convert_event(const struct ms_node_event *event)
 {
+    const size_t skipped_bytes = sizeof("member ") - 1;
+    const bool names_member = event->kind == MS_EVENT_MEMBERSHIP && event->member != 0 &&
+                              strncmp(event->message, "member ", skipped_bytes) == 0;
+
     return (struct v3_node_event){
         .sequence = event->sequence,
         .time_ms = event->time_ms,
@@ -130,6 +135,9 @@ static struct v3_node_event convert_event(const struct ms_node_event *event)
         .cause = ms_bytes_of_text(event->cause),
         .message = ms_bytes_of_text(event->message),
         .member = event->member,
+        .member_name = names_member
+                           ? ms_member_name_in(event->message + skipped_bytes, event->member)
+                           : MS_BYTES_LITERAL(""),
         .worker = ms_bytes_of_text(event->worker),
         .term = event->term,
         .index = event->index,

@@ -242,9 +242,12 @@ static enum ms_histogram histogram_of(enum ms_route route)
     return MS_HISTOGRAM_HTTP_OTHER;
 }
 
-void ms_metrics_observe_request(struct ms_metrics *slot, enum ms_route route, uint64_t duration_ns)
+void ms_metrics_observe_request(struct ms_metrics *slot, enum ms_route route, int http_status,
+                                uint64_t duration_ns)
 {
-    ms_metrics_observe(slot, histogram_of(route), duration_ns);
+    ms_metrics_observe(slot,
+                       is_failure(http_status) ? MS_HISTOGRAM_HTTP_FAILED : histogram_of(route),
+                       duration_ns);
 }
 
 /* ---- outages ---- */

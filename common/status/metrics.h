@@ -384,6 +384,7 @@ enum ms_metric {
     X(HTTP_LIST, APID, FINE, "metastore_http_request_duration_seconds", "route=\"list\"", "")                   \
     X(HTTP_TXN, APID, FINE, "metastore_http_request_duration_seconds", "route=\"txn\"", "")                     \
     X(HTTP_OTHER, APID, FINE, "metastore_http_request_duration_seconds", "route=\"other\"", "")                 \
+    X(HTTP_FAILED, APID, FINE, "metastore_http_request_duration_seconds", "route=\"failed\"", "")               \
     X(WATCH_DELAY, APID, FINE, "metastore_watch_delay_seconds", "",                                             \
       "Time from the start of a storage engine commit until its watch events are sent to clients, in seconds.") \
     X(WAL_SYNC, STORAGED, DISK, "etcd_disk_wal_fsync_duration_seconds", "",                                     \
@@ -478,8 +479,10 @@ void ms_metrics_count_blocked_call(struct ms_metrics_page *page, enum ms_role ro
 /* Counts one HTTP response. An unexpected status code is counted as "other". */
 void ms_metrics_count_request(struct ms_metrics *slot, enum ms_route route, int http_status);
 
-/* Records the latency of one request in the histogram for its route. */
-void ms_metrics_observe_request(struct ms_metrics *slot, enum ms_route route, uint64_t duration_ns);
+/* Records the latency of one request in the histogram for its route, or in that of the failed ones.
+ */
+void ms_metrics_observe_request(struct ms_metrics *slot, enum ms_route route, int http_status,
+                                uint64_t duration_ns);
 
 /*
  * Counts the start of a call of the etcd v3 API. `method` is the position of its row in

@@ -185,4 +185,10 @@ static inline uint64_t load(const _Atomic uint64_t *value)
     return atomic_load_explicit(value, memory_order_relaxed);
 }
 
+/* Returns true for an HTTP status of an error, but not for a missing key or a false condition. */
+static inline bool is_failure(int http_status)
+{
+    return http_status >= 400 && http_status != 404 && http_status != 412;
+}
+
 #endif

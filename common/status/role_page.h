@@ -15,7 +15,7 @@
 #include "common/node/roles.h"
 
 /* The parts are in the order of enum ms_role. A mapped page is aligned to its size. */
-#define MS_ROLE_PART_BYTES ((size_t)1 << 20)
+#define MS_ROLE_PART_BYTES ((size_t)2 << 20)
 #define MS_ROLE_PAGE_BYTES (MS_ROLE_COUNT * MS_ROLE_PART_BYTES)
 
 /* As the `writer` of a page, makes all parts writable. */

@@ -78,8 +78,7 @@ static void add_apid(uint64_t *counts, const struct ms_metrics *apid)
         for (size_t i = 0; route != MS_ROUTE_HEALTH && i < CODE_COUNT - 1; i++) {
             const int code = request_codes[i];
 
-            /* 404 (key not found) and 412 (condition false) are normal results. */
-            if (code >= 400 && code != 404 && code != 412) {
+            if (is_failure(code)) {
                 counts[code >= 500 ? TOTAL_FAILED : TOTAL_REJECTED] +=
                     load(&apid->requests[route][i]);
             }

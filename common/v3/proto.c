@@ -274,6 +274,7 @@ bool v3_proto_next_field(struct ms_bytes *message, struct v3_proto_field *out)
                                     : skip_value(&reader, wire_type))) {
         return false;
     }
+    out->is_integer = wire_type == WIRE_VARINT;
     *message = (struct ms_bytes){reader.at, (size_t)(reader.end - reader.at)};
     return true;
 }

@@ -22,6 +22,7 @@ struct v3_proto_field {
     uint64_t number;
     uint64_t integer;
     struct ms_bytes bytes;
+    bool is_integer;
 };
 
 /*

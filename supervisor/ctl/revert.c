@@ -1,6 +1,6 @@
 /*
  * The terminal's side of `undo`, `revert` and `undelete`: the arguments, the preview and the
- * question. keys/revert_plan.h has the rules.
+ * question. keys/revert_plan.h makes the plan.
  */
 #include "supervisor/ctl/revert.h"
 
@@ -216,7 +216,7 @@ static int explain_no_change(const struct revert_plan *plan, struct ms_err *err)
     const char *name = plan->selection.namespace_name;
     bool is_empty = false;
 
-    if (plan->kind == REVERT_EVERYTHING) {
+    if (plan->kind == V3_REVERT_EVERYTHING) {
         MS_TRY(revert_plan_selects_nothing(plan, &is_empty, err));
     }
     if (is_empty && (name != NULL || has_star(plan))) {
@@ -299,7 +299,7 @@ static void name_preview(struct revert *revert)
     const struct revert_plan *plan = &revert->plan;
     char target[40] = "";
 
-    if (plan->kind != REVERT_ONE_REVISION) {
+    if (plan->kind != V3_REVERT_ONE_REVISION) {
         (void)snprintf(target, sizeof(target), "--to-revision %" PRIu64 " ", plan->target);
     }
     (void)snprintf(revert->name, sizeof(revert->name), "%" PRIu64 "-%016" PRIx64, plan->preview,
@@ -371,7 +371,7 @@ report:
         warn_of_skips(plan);
     }
     MS_TRY(rc);
-    if (plan->kind == REVERT_EVERYTHING && plan->other_changes > 0) {
+    if (plan->kind == V3_REVERT_EVERYTHING && plan->other_changes > 0) {
         (void)fprintf(stderr, "changes of other keys after the preview, which remain: %zu\n",
                       plan->other_changes);
     }
@@ -400,7 +400,7 @@ static int build(struct revert_plan *plan, struct ms_err *err)
 
         return ms_err_set(err, rc, 0, "%.300s" NO_PATTERN_HINT, why.text);
     }
-    if (rc == MS_OK && plan->kind == REVERT_DELETIONS && plan->count == 0) {
+    if (rc == MS_OK && plan->kind == V3_REVERT_DELETIONS && plan->count == 0) {
         warn_of_omissions(plan);
         return ms_err_set(err, MS_ENOENT, 0,
                           "no matching key that existed at revision %" PRIu64 " is missing now",
@@ -462,9 +462,10 @@ static int select_keys(struct revert *revert, struct ms_err *err)
 {
     const struct arguments *arguments = revert->ctx->arguments;
     struct selection *selection = &revert->plan.selection;
-    const enum revert_kind kind = revert->plan.kind;
+    const enum v3_revert_kind kind = revert->plan.kind;
     const size_t count = arguments->operand_count;
-    const struct ms_bytes key = arguments_operand(arguments, kind == REVERT_ONE_REVISION ? 1 : 0);
+    const struct ms_bytes key =
+        arguments_operand(arguments, kind == V3_REVERT_ONE_REVISION ? 1 : 0);
 
     if (has(revert, OPTION_NAMESPACE)) {
         if (count > 1) {
@@ -477,9 +478,10 @@ static int select_keys(struct revert *revert, struct ms_err *err)
     }
     if (count == 0) {
         return ms_err_set(err, MS_EUSAGE, 0, "%s needs a %s or --namespace",
-                          arguments->syntax->name, kind == REVERT_DELETIONS ? "PATTERN" : "PREFIX");
+                          arguments->syntax->name,
+                          kind == V3_REVERT_DELETIONS ? "PATTERN" : "PREFIX");
     }
-    if (kind == REVERT_DELETIONS) {
+    if (kind == V3_REVERT_DELETIONS) {
         for (size_t i = 0; i < count; i++) {
             MS_TRY(check_pattern(arguments->operands[i], err));
         }
@@ -502,7 +504,7 @@ static int find_undone(struct revert *revert, struct ms_err *err)
     return check_revision(revert, revision, err);
 }
 
-static int run(struct command_context *ctx, enum revert_kind kind, uint64_t arrival,
+static int run(struct command_context *ctx, enum v3_revert_kind kind, uint64_t arrival,
                struct ms_err *err)
 {
     struct revert revert = {
@@ -517,7 +519,7 @@ static int run(struct command_context *ctx, enum revert_kind kind, uint64_t arri
     int rc;
 
     MS_TRY_GOTO(out, select_keys(&revert, err));
-    MS_TRY_GOTO(out, kind == REVERT_ONE_REVISION        ? find_undone(&revert, err)
+    MS_TRY_GOTO(out, kind == V3_REVERT_ONE_REVISION     ? find_undone(&revert, err)
                      : has(&revert, OPTION_FROM_BACKUP) ? find_in_backup(&revert, err)
                                                         : find_in_history(&revert, err));
     rc = preview_and_apply(&revert, err);
@@ -529,17 +531,17 @@ out:
 
 int ctl_undo(struct command_context *ctx, struct ms_err *err)
 {
-    return run(ctx, REVERT_ONE_REVISION, 0, err);
+    return run(ctx, V3_REVERT_ONE_REVISION, 0, err);
 }
 
 int ctl_revert(struct command_context *ctx, struct ms_err *err)
 {
-    return run(ctx, REVERT_EVERYTHING, 0, err);
+    return run(ctx, V3_REVERT_EVERYTHING, 0, err);
 }
 
 int ctl_undelete(struct command_context *ctx, struct ms_err *err)
 {
-    return run(ctx, REVERT_DELETIONS, 0, err);
+    return run(ctx, V3_REVERT_DELETIONS, 0, err);
 }
 
 int ctl_tenant_restore(struct command_context *ctx, struct ms_err *err)
@@ -558,7 +560,7 @@ int ctl_tenant_restore(struct command_context *ctx, struct ms_err *err)
     }
     arguments.operands = operands;
     ctx->arguments = &arguments;
-    rc = run(ctx, REVERT_EVERYTHING, tenant->first_revision, err);
+    rc = run(ctx, V3_REVERT_EVERYTHING, tenant->first_revision, err);
     ctx->arguments = given;
     return rc;
 }

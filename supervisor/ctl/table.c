@@ -3,6 +3,7 @@
 #include "supervisor/ctl/admin/commands.h"
 #include "supervisor/ctl/auth/commands.h"
 #include "supervisor/ctl/backup/commands.h"
+#include "supervisor/ctl/clients.h"
 #include "supervisor/ctl/cluster.h"
 #include "supervisor/ctl/copy/commands.h"
 #include "supervisor/ctl/events.h"
@@ -129,7 +130,7 @@ const struct ctl_command ctl_commands[] = {
       .options = OPTIONS_DATA | OPTION(LIMIT) | OPTION(BY) | OPTION(LOCAL)},
      "show the busiest prefixes, keys and clients",
      "Covers the last minute on all members, or with --local only on the --endpoints.\n"
-     "Large numbers are estimates.\n",
+     "Under heavy load, some figures are estimates, which ~ marks.\n",
      .run_data = ctl_top},
     {{"txn", NULL, 0, 0, "txn", .options = OPTIONS_DATA},
      "run a transaction read from standard input",
@@ -384,10 +385,18 @@ const struct ctl_command ctl_commands[] = {
      "newest events. TIME is a date and time (2026-11-21T10:04+01:00), a time in the\n"
      "last 12 hours (10:04Z), or an age (15m).\n"
      "The kinds are election, node, worker, slow, slow_fsync, write_stall, membership,\n"
-     "alarm, quarantine, cluster_version, backup, standby and history.\n"
+     "alarm, quarantine, cluster_version, backup, standby and history. Root also sees\n"
+     "request and undo, which name the client behind a transfer, a membership change\n"
+     "or an undo.\n"
      "  metastorectl events --kind election --since 10:00Z --until 10:10Z\n",
      .run = ctl_events_local,
      .run_data = ctl_events_remote},
+    {{"clients", NULL, 0, 0, "clients", .options = OPTIONS_DATA | OPTION(LOCAL)},
+     "list the clients that use each CA",
+     "Covers all members since they started, or with --local only the --endpoints.\n"
+     "Needs the root role. To compare a CA file with a fingerprint, run:\n"
+     "  openssl x509 -noout -fingerprint -sha256 -in ca.pem\n",
+     .run_data = ctl_clients},
     {{"backup", "list", 1, 1, "backup list DIR", .options = OPTION(BACKUP_KEY_FILE) | OPTION(JSON)},
      "show the backups, and what can be restored",
      "The list verifies every file first, which Ctrl+C skips. Its only options are\n"
@@ -433,7 +442,15 @@ const struct ctl_command ctl_commands[] = {
     {{"completion", "bash", 0, 0, "completion bash", .options = 0},
      "print the bash completion for both programs",
      "  source <(metastorectl completion bash)\n",
-     .print = ctl_completion},
+     .print = ctl_completion_bash},
+    {{"completion", "zsh", 0, 0, "completion zsh", .options = 0},
+     "print the same for zsh",
+     "  source <(metastorectl completion zsh)   # after compinit\n",
+     .print = ctl_completion_zsh},
+    {{"completion", "fish", 0, 0, "completion fish", .options = 0},
+     "print the same for fish",
+     "  metastorectl completion fish | source\n",
+     .print = ctl_completion_fish},
     {{"manual", "metastore", 0, 0, "manual metastore", .options = 0},
      "print the metastore man page",
      .print = ctl_node_manual},

@@ -9,9 +9,9 @@
 #include "common/base/decimal.h"
 #include "common/os/file.h"
 #include "common/read/usage.h"
-#include "common/status/member_names.h"
 #include "supervisor/ctl/keys/quote.h"
 #include "supervisor/ctl/offline/restore_point.h"
+#include "supervisor/ctl/survey.h"
 
 #define ROWS_DEFAULT 10
 
@@ -21,13 +21,7 @@
 /* The sum of the responses. Only `top` has members. */
 struct tally {
     struct ms_usage usage;
-    size_t member_count;
-    size_t counted;
-    struct tally_member {
-        node_id id;
-        uint64_t period_s; /* 0 if the member is not counted */
-        struct ms_err why_not;
-    } members[MS_STATUS_MEMBERS_MAX];
+    struct survey survey;
 };
 
 /* ---- output ---- */
@@ -60,24 +54,6 @@ static json_t *list_json(const struct v3_usage_row *rows, size_t count, bool is_
     return list;
 }
 
-static json_t *members_json(const struct tally *tally)
-{
-    json_t *list = json_array();
-
-    for (size_t i = 0; i < tally->member_count; i++) {
-        const struct tally_member *member = &tally->members[i];
-        json_t *object = json_pack("{s:s, s:o, s:s*}", "name", MS_MEMBER(member->id),
-                                   "period_seconds", message_number(member->period_s), "error",
-                                   member->period_s == 0 ? member->why_not.text : NULL);
-
-        if (json_array_append_new(list, object) != 0) {
-            json_decref(list);
-            return NULL;
-        }
-    }
-    return list;
-}
-
 static json_t *report_json(const struct v3_usage_response *report, const struct tally *tally,
                            bool is_load)
 {
@@ -90,30 +66,11 @@ static json_t *report_json(const struct v3_usage_response *report, const struct 
     if (is_load) {
         object = message_with(object, "clients",
                               list_json(report->clients.items, report->clients.count, true));
-        object = message_with(object, "members", members_json(tally));
-        object =
-            message_with(object, "complete", json_boolean(tally->counted == tally->member_count));
+        object = message_with(object, "exact_keys", json_boolean(report->has_exact_keys));
+        object = message_with(object, "exact_clients", json_boolean(report->has_exact_clients));
+        object = survey_add_json(&tally->survey, object);
     }
     return object;
-}
-
-static void print_members(const struct tally *tally)
-{
-    (void)printf("Load on %s%zu of %zu members\n",
-                 tally->counted < tally->member_count ? "only " : "", tally->counted,
-                 tally->member_count);
-    for (size_t i = 0; i < tally->member_count; i++) {
-        const struct tally_member *member = &tally->members[i];
-
-        if (member->period_s > 0) {
-            (void)printf("  member %s: the last %" PRIu64 " s\n", MS_MEMBER(member->id),
-                         member->period_s);
-        } else {
-            (void)printf("  member %s is not counted: %s\n", MS_MEMBER(member->id),
-                         member->why_not.text);
-        }
-    }
-    (void)putchar('\n');
 }
 
 static void print_heading(const char *name, bool is_load)
@@ -122,13 +79,20 @@ static void print_heading(const char *name, bool is_load)
                  is_load ? "EVENTS" : "HISTORY", name);
 }
 
-static void print_row(const struct v3_usage_row *row, const char *indent, bool is_load)
+static void print_row(const struct v3_usage_row *row, const char *indent, bool is_load,
+                      bool is_exact)
 {
     char sizes[2][MS_DECIMAL_SIZE_BYTES];
 
     if (is_load) {
-        (void)printf("%10" PRIu64 " %10s %10" PRIu64 "  %s", row->requests,
-                     ms_decimal_format_size(row->bytes, sizes[0]), row->events, indent);
+        const char *mark = is_exact ? "" : "~";
+        char cells[3][sizeof("~18446744073709551615") + MS_DECIMAL_SIZE_BYTES];
+
+        (void)snprintf(cells[0], sizeof(cells[0]), "%s%" PRIu64, mark, row->requests);
+        (void)snprintf(cells[1], sizeof(cells[1]), "%s%s", mark,
+                       ms_decimal_format_size(row->bytes, sizes[0]));
+        (void)snprintf(cells[2], sizeof(cells[2]), "%s%" PRIu64, mark, row->events);
+        (void)printf("%10s %10s %10s  %s", cells[0], cells[1], cells[2], indent);
     } else {
         (void)printf("%10" PRIu64 " %10s %10s  %s", row->keys,
                      ms_decimal_format_size(row->live_bytes, sizes[0]),
@@ -139,14 +103,14 @@ static void print_row(const struct v3_usage_row *row, const char *indent, bool i
 }
 
 static void print_list(const char *name, const struct v3_usage_row *rows, size_t count,
-                       bool is_load)
+                       bool is_load, bool is_exact)
 {
     if (count > 0) {
         (void)putchar('\n');
         print_heading(name, is_load);
     }
     for (size_t i = 0; i < count; i++) {
-        print_row(&rows[i], "", is_load);
+        print_row(&rows[i], "", is_load, is_exact);
     }
 }
 
@@ -158,20 +122,24 @@ static void print_text(const struct v3_usage_response *report, bool is_load)
     for (size_t i = 0; i < report->prefixes.count; i++) {
         const struct ms_bytes parent = report->prefixes.items[i].name;
 
-        print_row(&report->prefixes.items[i], "", is_load);
+        print_row(&report->prefixes.items[i], "", is_load, report->has_exact_keys);
         for (size_t k = 0; k < report->subprefixes.count; k++) {
             const struct v3_usage_row *child = &report->subprefixes.items[k];
 
             if (child->name.len_bytes > parent.len_bytes &&
                 memcmp(child->name.data, parent.data, parent.len_bytes) == 0) {
-                print_row(child, "  ", is_load);
+                print_row(child, "  ", is_load, report->has_exact_keys);
             }
         }
     }
     total.name = ms_bytes_of_text("total");
-    print_row(&total, "", is_load);
-    print_list("KEY", report->keys.items, report->keys.count, is_load);
-    print_list("CLIENT", report->clients.items, report->clients.count, is_load);
+    print_row(&total, "", is_load, report->has_exact_clients);
+    print_list("KEY", report->keys.items, report->keys.count, is_load, report->has_exact_keys);
+    print_list("CLIENT", report->clients.items, report->clients.count, is_load,
+               report->has_exact_clients);
+    if (is_load && !(report->has_exact_keys && report->has_exact_clients)) {
+        (void)puts("\n~ marks an estimate from samples, which may miss rarely used keys.");
+    }
 }
 
 /* Adds responses to `tally`. `request` asks for the maximum number of rows. */
@@ -208,7 +176,7 @@ static int show(struct command_context *ctx, gather_fn *gather, bool is_load, st
         output_json(&ctx->output, report_json(&report, &tally, is_load));
     } else {
         if (is_load) {
-            print_members(&tally);
+            survey_print(&tally.survey, "Load");
         }
         print_text(&report, is_load);
     }
@@ -329,126 +297,20 @@ int ctl_du(struct command_context *ctx, struct ms_err *err)
 
 /* ---- top ---- */
 
-/*
- * Counts the member that responds at `url`. Several URLs may lead to one member. `advertiser` is 0
- * for an endpoint.
- */
-static int sample_url(const struct client *model, const char *url, node_id advertiser,
-                      const struct v3_usage_request *request, struct tally *tally,
-                      struct ms_err *err)
+static uint64_t take_load(void *ctx, const void *fields)
 {
-    const struct v3_usage_response *response;
-    struct client client;
-    int rc;
+    const struct v3_usage_response *response = fields;
 
-    MS_TRY_GOTO(out, client_init_advertised(&client, model, url, advertiser, err));
-    client.sends_password = true;
-    client.options.timeout_ms = model->options.timeout_ms / tally->member_count + 1;
-    MS_TRY_GOTO(out, client_invoke(&client, CLIENT_LOCAL, V3_CALL_TOP, request, err));
-    response = client.response.fields;
-    for (size_t i = 0; response->header != NULL && i < tally->member_count; i++) {
-        struct tally_member *member = &tally->members[i];
-
-        if (member->id == response->header->member_id && member->period_s == 0) {
-            member->period_s = response->period_ms / 1000 + 1;
-            tally->counted++;
-            ms_usage_merge(&tally->usage, response);
-        }
-    }
-out:
-    client_fini(&client);
-    return rc == MS_EVERSION
-               ? ms_err_set(err, rc, 0, "the server is etcd or an older release of metastore")
-               : rc;
-}
-
-/* Tries the URLs that a member advertises, until it is counted. */
-static void sample_member(const struct client *model, const struct v3_member *listed,
-                          const struct v3_usage_request *request, struct tally *tally,
-                          struct tally_member *member)
-{
-    struct ms_err why = {.text = "its client URL is unknown"};
-
-    for (size_t i = 0; member->period_s == 0 && i < listed->client_urls.count; i++) {
-        const struct ms_bytes text = listed->client_urls.items[i];
-        char url[MS_CLIENT_URLS_BYTES];
-
-        (void)snprintf(url, sizeof(url), "%.*s", (int)text.len_bytes, ms_bytes_chars(text));
-        if (sample_url(model, url, member->id, request, tally, &why) == MS_OK &&
-            member->period_s == 0) {
-            (void)ms_err_set(&why, MS_EPROTO, 0, "%s leads to another member", url);
-        }
-    }
-    (void)message_quote(ms_bytes_of_text(why.text), MS_EIO, &member->why_not);
-}
-
-/* Leaves the member list in client->response. */
-static int list_members(struct client *client, struct tally *tally, struct ms_err *err)
-{
-    const struct v3_member_list_response *list;
-
-    /* A login may need a quorum. */
-    client->sends_password = true;
-    MS_TRY(client_invoke(client, CLIENT_LOCAL, V3_CALL_MEMBER_LIST,
-                         &(struct v3_member_list_request){0}, err));
-    list = client->response.fields;
-    if (list->header == NULL || list->members.count == 0 ||
-        list->members.count > MS_STATUS_MEMBERS_MAX) {
-        return ms_err_set(err, MS_EPROTO, 0, "the server sent an invalid member list");
-    }
-    client->cluster_id = list->header->cluster_id;
-    ms_member_names_begin();
-    for (size_t i = 0; i < list->members.count; i++) {
-        ms_member_names_add(list->members.items[i].id, list->members.items[i].name, "");
-        tally->members[tally->member_count++] = (struct tally_member){
-            .id = list->members.items[i].id, .why_not.text = "no URL in --endpoints reached it"};
-    }
-    return MS_OK;
-}
-
-/*
- * Loads the names of members that have not started, which only the cluster's status has. If the
- * request fails, the output shows their ids.
- */
-static void name_unstarted(struct client *client)
-{
-    const struct v3_member_list_response *list = client->response.fields;
-    const struct v3_cluster_status_request request = {};
-    bool is_needed = false;
-    struct ms_err err;
-
-    for (size_t i = 0; i < list->members.count; i++) {
-        is_needed = is_needed || list->members.items[i].name.len_bytes == 0;
-    }
-    if (is_needed &&
-        client_invoke(client, CLIENT_LOCAL, V3_CALL_CLUSTER_STATUS, &request, &err) == MS_OK) {
-        ms_member_names_load(client->response.fields);
-    }
+    ms_usage_merge(ctx, response);
+    return response->period_ms;
 }
 
 static int sample_cluster(struct command_context *ctx, const struct v3_usage_request *request,
                           struct tally *tally, struct ms_err *err)
 {
-    struct client *client = &ctx->client;
-    const struct v3_member_list_response *list;
-    int rc = MS_OK;
-
-    MS_TRY(list_members(client, tally, err));
-    list = client->response.fields;
-    /* The endpoints come first, because they may be tunnels to members that are out of reach. */
-    for (size_t i = 0; i < client->endpoint_count; i++) {
-        rc = sample_url(client, client->endpoints[i], 0, request, tally, err);
-    }
-    for (size_t i = 0; !arguments_has(ctx->arguments, OPTION_LOCAL) && i < tally->member_count;
-         i++) {
-        sample_member(client, &list->members.items[i], request, tally, &tally->members[i]);
-    }
-    if (tally->counted > 0) {
-        name_unstarted(client);
-        return MS_OK;
-    }
-    MS_TRY(rc);
-    return ms_err_set(err, MS_EUNAVAILABLE, 0, "no current member responded");
+    tally->survey = (struct survey){
+        .call = V3_CALL_TOP, .request = request, .take = take_load, .ctx = &tally->usage};
+    return survey_run(&tally->survey, ctx, err);
 }
 
 int ctl_top(struct command_context *ctx, struct ms_err *err)

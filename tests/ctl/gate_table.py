@@ -43,7 +43,7 @@ RPCS = [
     ("probe", "REFLECT REFLECT_ALPHA", {"list_services": (7, "*")}),
     ("probe", "IDENTIFY", {}),
     ("health", "HEALTH_CHECK HEALTH_WATCH", {}),
-    ("diagnosis", "STATUS MEMBER_LIST CLUSTER_STATUS EVENTS TOP TIMELINE DEFRAGMENT", {}),
+    ("diagnosis", "STATUS MEMBER_LIST CLUSTER_STATUS EVENTS TOP CLIENTS DECIDE_REVERT DESCRIBE TIMELINE DEFRAGMENT", {}),
     ("login", "AUTHENTICATE", {}),
     ("alarm", "ALARM", {}),
     ("snapshot", "SNAPSHOT REVISION_TIMES HOLD_HISTORY", {}),

@@ -68,7 +68,19 @@ class Usage(ApiCase):
             self.assertEqual([report[part][0]["name"] for part in ("prefixes", "keys", "clients")],
                              [prefix, prefix + "key", "127.0.0.1"])
         self.assertAlmostEqual(report["keys"][0]["requests"], 2000, delta=900)  # 8 standard deviations
+        self.assertEqual((report["exact_keys"], report["exact_clients"]), (False, True))
+        self.assertRegex(self.ctl("top"), r"(?s)~\d+ [^\n]* /hot/\n.*\n +30\d\d [^\n]* total\n.*~ marks an estimate")
         self.assertEqual(names(self.json("top", "/hot/")[0]["keys"]), ["/hot/key"])
+
+    def test_top_counts_few_keys_exactly(self):
+        self.node, = self.start_cluster(1, "--api-workers=2")
+        connections = [self.connect() for _ in range(4)]
+        for number in range(3000):
+            connections[number % 4].request("GET", f"/hot/{number % 10}")
+            connections[number % 4].getresponse().read()
+        report, = self.json("top", "/hot/")
+        self.assertEqual(([row["requests"] for row in report["keys"]], report["exact_keys"]), ([300] * 10, True))
+        self.assertNotIn("~", self.ctl("top"))
 
     def test_top_finds_the_members_and_names_those_that_it_cannot_count(self):
         nodes = self.start_cluster(3, each=[["--name=one"], ["--name=two"],

@@ -1,8 +1,8 @@
 #!/bin/sh
 # Usage: run.sh BUILD ENGINES [SCENARIO...]
 #
-# Runs the Kubernetes scenarios (storage, members, incidents, tenants, kubeadm, migration, takeover)
-# on each engine.
+# Runs the Kubernetes scenarios (storage, members, incidents, objects, tenants, kubeadm, migration,
+# takeover) on each engine.
 # KUBE_BIN names a directory with kube-apiserver, kube-controller-manager, kubeadm and kubectl. If
 # it is not set, micromamba installs conda-forge's build of these programs below build/.
 # ETCD names the etcd that the scenario takeover replaces.
@@ -11,7 +11,7 @@ here=$(dirname "$0")
 METASTORE_BUILD=$(realpath "$1")
 engines=$2
 shift 2
-[ $# -gt 0 ] || set -- storage members incidents tenants kubeadm migration takeover
+[ $# -gt 0 ] || set -- storage members incidents objects tenants kubeadm migration takeover
 
 KUBE_BIN=$("$here/programs.sh")
 export KUBE_BIN

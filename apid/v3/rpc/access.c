@@ -279,3 +279,11 @@ void access_require_op(struct rpc *rpc, rpc_next *next)
         auth_admit(rpc->v3->auth, call);
     }
 }
+
+bool access_is_root(const struct rpc *rpc)
+{
+    const struct ms_auth_request root = {.need = MS_NEED_ROOT};
+    struct store_result denial;
+
+    return store_authorize(rpc->v3->store, rpc->user, &root, &denial);
+}

@@ -50,4 +50,7 @@ uint32_t access_gate_of(const struct rpc *rpc);
 /* Returns how an election affects a call that requires a leader. */
 enum access_election access_election_of(const struct rpc *rpc);
 
+/* Returns true if the call's user has the root role, or if authentication is disabled. */
+bool access_is_root(const struct rpc *rpc);
+
 #endif

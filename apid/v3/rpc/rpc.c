@@ -116,7 +116,7 @@ static void count_activity(const struct rpc *rpc)
     const size_t bytes = rpc->message_bytes +
                          (id != V3_CALL_WATCH ? http_take_streamed_bytes(rpc->reply.exchange) : 0);
 
-    if (activity_wants(rpc->v3->activity, V3_MEASURE_REQUESTS, bytes)) {
+    if (activity_count_request(rpc->v3->activity, rpc->reply.exchange, rpc->user, bytes)) {
         const struct ms_key_range keys = request_keys_of(id, rpc->request);
         const struct activity_item item = {
             rpc->reply.exchange, rpc->user, {keys.key, keys.key_bytes}};
@@ -217,10 +217,11 @@ void rpc_finish(struct rpc *rpc, enum v3_code code, const struct response *respo
     struct http_exchange *exchange = rpc->reply.exchange;
     const bool has_sent = rpc->has_sent;
     const uint64_t duration_ns = rpc_count_end(rpc, code);
+    const int status = v3_http_status(code);
 
-    ms_metrics_count_request(rpc->v3->metrics, route, v3_http_status(code));
+    ms_metrics_count_request(rpc->v3->metrics, route, status);
     if (!rpc_is_long_lived(rpc->reply.call)) {
-        ms_metrics_observe_request(rpc->v3->metrics, route, duration_ns);
+        ms_metrics_observe_request(rpc->v3->metrics, route, status, duration_ns);
     }
     rpc->message_bytes += response->body_bytes;
     rpc_release(rpc);
@@ -507,6 +508,7 @@ void rpc_change_member(struct rpc *rpc, enum ms_member_operation operation, node
         .peer_url_bytes = peer_url.len_bytes,
     };
     rpc->may_have_written = true;
+    activity_record_member_request(rpc->v3->activity, rpc->user, &rpc->change);
     store_change_member(rpc->v3->store, &rpc->change);
 }
 

@@ -4,6 +4,7 @@
  */
 #include <string.h>
 
+#include "apid/v3/rpc/access.h"
 #include "apid/v3/services/services.h"
 #include "common/auth/ensured.h"
 #include "common/auth/proof.h"
@@ -44,21 +45,13 @@ void v3_admin_identify(struct rpc *rpc)
     rpc_respond(rpc, &response);
 }
 
-static bool is_root(const struct rpc *rpc)
-{
-    const struct ms_auth_request root = {.need = MS_NEED_ROOT};
-    struct store_result denial;
-
-    return store_authorize(rpc->v3->store, rpc->user, &root, &denial);
-}
-
 /* Lists for root the options that clients depend on. Returns false if out of memory. */
 static bool add_options(struct rpc *rpc, struct v3_cluster_status_response *response)
 {
     const struct ms_config *config = rpc->v3->config;
     size_t count = 0;
 
-    if (config == NULL || !is_root(rpc)) {
+    if (config == NULL || !access_is_root(rpc)) {
         return true;
     }
     while (ms_option_at(count) != NULL) {
@@ -111,7 +104,7 @@ static void hide_sources(const struct rpc *rpc, struct ms_node_status *node)
     const struct ms_tenant *own = store_tenant(rpc->v3->store, rpc->user);
     struct ms_raft_status *raft = &node->raft;
 
-    if (!is_behind && is_root(rpc)) {
+    if (!is_behind && access_is_root(rpc)) {
         return;
     }
     for (uint32_t i = 0; i < raft->member_count; i++) {
@@ -144,7 +137,8 @@ void v3_admin_cluster_status(struct rpc *rpc)
         return;
     }
     /* The digest would let a client guess the password offline. */
-    if (auth != NULL && auth->is_enabled && is_root(rpc) && ms_ensured_find(auth).cluster_id != 0) {
+    if (auth != NULL && auth->is_enabled && access_is_root(rpc) &&
+        ms_ensured_find(auth).cluster_id != 0) {
         response.ensured_key = ms_ensured_key(ms_ensured_find(auth), key);
     }
     response.header = rpc_header(rpc, node->revision);

@@ -2,6 +2,7 @@
  * The Events call. It reads the event page, and therefore needs neither a leader nor the other
  * workers.
  */
+#include "apid/v3/rpc/access.h"
 #include "apid/v3/services/services.h"
 #include "common/status/event_page.h"
 #include "common/status/member_names.h"
@@ -9,8 +10,10 @@
 void v3_admin_events(struct rpc *rpc)
 {
     const struct v3_events_request *request = rpc->request;
-    struct ms_event_filter filter = {
-        .since_ms = request->since_ms, .until_ms = request->until_ms, .limit = request->limit};
+    struct ms_event_filter filter = {.since_ms = request->since_ms,
+                                     .until_ms = request->until_ms,
+                                     .limit = request->limit,
+                                     .hidden = access_is_root(rpc) ? 0 : MS_EVENT_KINDS_FOR_ROOT};
     struct v3_events_response response = {.header = rpc_header(rpc, 0)};
     struct ms_event_list *list;
     struct ms_err err;

@@ -56,8 +56,11 @@ rpc_handler v3_admin_events;
 /* Handlers of the calls RevisionTimes and HoldHistory (times.c). */
 rpc_handler v3_admin_revision_times, v3_admin_hold_history;
 
-/* Handlers of the DiskUsage, Top and Timeline calls (usage.c). */
-rpc_handler v3_admin_disk_usage, v3_admin_top, v3_admin_timeline;
+/* Handlers of the calls DecideRevert and Describe (revert.c). */
+rpc_handler v3_admin_decide_revert, v3_admin_describe;
+
+/* Handlers of the DiskUsage, Top, Clients and Timeline calls (usage.c). */
+rpc_handler v3_admin_disk_usage, v3_admin_top, v3_admin_clients, v3_admin_timeline;
 
 /* Handlers of the Admin service's Identify, ClusterStatus and ChangeMember methods (admin.c). */
 rpc_handler v3_admin_identify, v3_admin_cluster_status, v3_admin_change_member;

@@ -2,6 +2,7 @@
  * The calls RevisionTimes, which tells when revisions were written, and HoldHistory. They reveal no
  * keys. Every user can already see the revision advance, and hold one with a paginated read.
  */
+#include <inttypes.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -9,6 +10,7 @@
 #include "apid/v3/services/services.h"
 #include "common/base/clock.h"
 #include "common/ipc/time_span.h"
+#include "common/node/event.h"
 
 struct times_call {
     struct ms_time_query query;
@@ -48,13 +50,30 @@ void v3_admin_revision_times(struct rpc *rpc)
     }
 }
 
+/* An undo consists of ordinary transactions, so the server knows only what the client tells it. */
+static void record_undo(const struct rpc *rpc, const struct v3_hold_request *request)
+{
+    char client[ACTIVITY_CLIENT_BYTES];
+
+    activity_name_client(rpc->v3->activity->auth,
+                         &(struct activity_item){.client = rpc->reply.exchange, .user = rpc->user},
+                         client);
+    ms_event_record(&(struct ms_node_event){.kind = MS_EVENT_UNDO},
+                    "client %s began to return %" PRIu64 " key%s to revision %" PRIu64, client,
+                    request->reverted_keys, request->reverted_keys == 1 ? "" : "s",
+                    request->reverted_to);
+}
+
 void v3_admin_hold_history(struct rpc *rpc)
 {
-    const uint64_t revision = ((const struct v3_hold_request *)rpc->request)->revision;
+    const struct v3_hold_request *request = rpc->request;
     struct v3_hold_response response = {.header = rpc_header(rpc, 0),
                                         .seconds = STORE_HOLD_MINUTES * UINT64_C(60)};
 
-    if (store_hold_revision(rpc->v3->store, revision, &response.spare_bytes)) {
+    if (store_hold_revision(rpc->v3->store, request->revision, &response.spare_bytes)) {
+        if (request->reverted_keys > 0) {
+            record_undo(rpc, request);
+        }
         rpc_respond(rpc, &response);
     } else {
         rpc_reject(rpc, V3_ERROR_COMPACTED);

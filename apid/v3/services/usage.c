@@ -1,6 +1,8 @@
 /*
- * The calls DiskUsage, Top and Timeline, which show what fills the store and what loads it.
+ * The calls DiskUsage, Top, Clients and Timeline, which show what fills the store and what loads
+ * it.
  */
+#include "apid/slow/certificates.h"
 #include "apid/store/page_query.h"
 #include "apid/v3/rpc/access.h"
 #include "apid/v3/rpc/requests.h"
@@ -40,6 +42,22 @@ void v3_admin_top(struct rpc *rpc)
     activity_collect(rpc->v3->activity, rpc->user, &usage);
     respond(rpc, &usage, 0, activity_covered_ms(rpc->v3->activity, ms_clock_now()));
     ms_usage_fini(&usage);
+}
+
+void v3_admin_clients(struct rpc *rpc)
+{
+    const struct activity *activity = rpc->v3->activity;
+    struct v3_clients_response response = {
+        .header = rpc_header(rpc, 0), .period_ms = activity_uptime_ms(activity, ms_clock_now())};
+
+    for (unsigned i = 0; i < activity->instances; i++) {
+        if (certificates_report(activity_certificates(activity, i), &rpc->arena, &response) !=
+            MS_OK) {
+            rpc_reject(rpc, V3_ERROR_BUSY);
+            return;
+        }
+    }
+    rpc_respond(rpc, &response);
 }
 
 void v3_admin_timeline(struct rpc *rpc)

@@ -201,7 +201,9 @@ int client_history_read(struct client *client, struct record *records, size_t co
 
 int client_hold_renew(struct client *client, struct client_hold *hold, struct ms_err *err)
 {
-    const struct v3_hold_request request = {.revision = hold->revision};
+    const struct v3_hold_request request = {.revision = hold->revision,
+                                            .reverted_keys = hold->reverted_keys,
+                                            .reverted_to = hold->reverted_to};
     const struct v3_hold_response *response;
     int rc;
 

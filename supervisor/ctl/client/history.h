@@ -54,6 +54,9 @@ struct client_hold {
     uint64_t seconds;     /* How long the hold outlasts its last renewal, or 0 if there is none. */
     uint64_t spare_bytes; /* How much can be written before a lack of space ends it. */
     struct ms_instant renew_at;
+    /* If not 0, the next request announces an undo, for the event history. */
+    uint64_t reverted_keys;
+    uint64_t reverted_to;
 };
 
 /*

@@ -72,6 +72,7 @@ int command_context_run(data_command_fn *command, const struct arguments *argume
     output_init(&ctx.output, arguments_has(arguments, OPTION_JSON)
                                  ? OUTPUT_JSON
                                  : (enum output_format)arguments->number[OPTION_OUTPUT]);
+    ctx.output.is_chosen = arguments_has(arguments, OPTION_OUTPUT);
     progress_begin(&ctx.progress);
     if (rc != MS_OK) {
         goto out;

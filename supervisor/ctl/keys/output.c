@@ -9,12 +9,15 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "common/kv/kubernetes.h"
 #include "supervisor/ctl/cli/result.h"
 #include "supervisor/ctl/client/message.h"
 #include "supervisor/ctl/keys/quote.h"
 
 #define KEY_WIDTH_MAX  60
 #define CELL_BYTES_MAX 60 /* Maximum number of value bytes shown in a table. */
+
+#define SUMMARY_BYTES_MAX 200 /* The same for the summary of an object of Kubernetes. */
 
 #define BOLD  "\033[1m"
 #define FAINT "\033[2m"
@@ -53,7 +56,13 @@ static void print_bytes(struct ms_bytes bytes, const char *end)
 static void print_cell(const struct output *output, struct ms_bytes value)
 {
     struct ms_bytes shown = {value.data, MIN(value.len_bytes, CELL_BYTES_MAX)};
+    char summary[SUMMARY_BYTES_MAX];
+    const size_t summary_bytes = ms_kubernetes_summarize(value, summary, sizeof(summary));
 
+    if (summary_bytes > 0) {
+        (void)printf("  %.*s", (int)summary_bytes, summary);
+        return;
+    }
     if (shown.len_bytes < value.len_bytes && quote_is_text(value)) {
         while (!quote_is_text(shown)) {
             shown.len_bytes--; /* Do not cut in the middle of a UTF-8 character. */
@@ -101,6 +110,28 @@ void output_fields(struct output *output, json_t *fields)
     json_decref(fields);
 }
 
+/* Prints an object of Kubernetes as text. Returns false if the value is something else. */
+static bool print_object(struct output *output, struct ms_bytes value)
+{
+    const size_t capacity_bytes = MS_KUBERNETES_TEXT_BYTES(value.len_bytes);
+    char *text;
+    size_t len_bytes;
+
+    if (!ms_kubernetes_is_object(value)) {
+        return false;
+    }
+    text = malloc(capacity_bytes);
+    if (text == NULL) {
+        output->has_failed = true;
+        return true;
+    }
+    len_bytes = ms_kubernetes_describe(value, text, capacity_bytes);
+    print_bytes(ms_bytes_of(text, len_bytes),
+                len_bytes > 0 && text[len_bytes - 1] != '\n' ? "\n" : "");
+    free(text);
+    return len_bytes > 0;
+}
+
 void output_value(struct output *output, const struct record *record)
 {
     const struct ms_bytes value = record->value;
@@ -114,6 +145,9 @@ void output_value(struct output *output, const struct record *record)
         print_bytes(value, "");
         break;
     case OUTPUT_TABLE:
+        if ((output->is_terminal || output->is_chosen) && print_object(output, value)) {
+            break;
+        }
         if (output->is_terminal && !quote_is_text(value)) {
             (void)quote_print(stdout, value);
             (void)putchar('\n');

@@ -19,6 +19,7 @@ enum output_format {
 
 struct output {
     enum output_format format;
+    bool is_chosen; /* The command line names the format. */
     bool is_terminal;
     bool has_colors;
     bool has_failed;

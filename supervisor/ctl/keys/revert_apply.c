@@ -83,7 +83,7 @@ static struct query watched_keys(const struct revert_plan *plan)
     if (plan->count > 1) {
         keys.request.range_end = ms_bytes_of(last.data, last.len_bytes + 1); /* With its NUL. */
     }
-    return plan->kind == REVERT_EVERYTHING ? plan->selection.range : keys;
+    return plan->kind == V3_REVERT_EVERYTHING ? plan->selection.range : keys;
 }
 
 int revert_apply_catch_up(struct revert_plan *plan, struct ms_err *err)
@@ -292,6 +292,10 @@ int revert_apply_write(struct revert_plan *plan, struct ms_err *err)
     if (plan->count > 0) {
         qsort(plan->steps, plan->count, sizeof(*plan->steps), by_creation);
     }
+    plan->hold.reverted_keys =
+        plan->count - revert_plan_count(plan, REVERT_SKIP) - revert_plan_count(plan, REVERT_DONE);
+    plan->hold.reverted_to = plan->target;
+    plan->hold.renew_at = ms_clock_now();
     for (size_t done = 0; done < plan->count;) {
         int rc;
 

@@ -8,6 +8,7 @@
 #include "common/base/array.h"
 #include "common/base/ascii.h"
 #include "common/base/le.h"
+#include "common/kv/revert_rule.h"
 #include "supervisor/ctl/client/change_file.h"
 #include "supervisor/ctl/client/lease.h"
 
@@ -70,40 +71,51 @@ static bool is_being_deleted(const struct revert_plan *plan, const struct record
            !selection_awaits_deletion(&plan->selection, wanted);
 }
 
-/* Returns false if the plan has nothing to say about the key. */
-static bool is_concerned(const struct revert_plan *plan, const struct record *wanted,
-                         const struct record *current)
-{
-    if (record_is_equivalent(wanted, current)) {
-        return false;
-    }
-    /* A key that has been created again gets a step, so that the preview shows it as skipped. */
-    return plan->kind != REVERT_DELETIONS ||
-           (!wanted->is_deletion && (current->create_revision != wanted->create_revision ||
-                                     is_being_deleted(plan, wanted, current)));
-}
-
-static int decide(const struct builder *builder, struct revert_step *step,
-                  const struct record *current, struct ms_err *err)
+/* Returns the facts for the rule, except whether the old lease has ended. */
+static struct v3_revert_facts facts_of(const struct builder *builder, const struct record *wanted,
+                                       const struct record *current)
 {
     const struct revert_plan *plan = builder->plan;
 
-    if (plan->kind == REVERT_DELETIONS && !current->is_deletion &&
-        !is_being_deleted(plan, &step->wanted, current)) {
+    return (struct v3_revert_facts){
+        .kind = plan->kind,
+        .drops_lost_leases = plan->drops_lost_leases,
+        .existed = !wanted->is_deletion,
+        .exists = !current->is_deletion,
+        .has_old_value = ms_bytes_equal(wanted->value, current->value),
+        .old_lease = (int64_t)wanted->lease,
+        .lease = (int64_t)current->lease,
+        .has_newer_change = plan->kind == V3_REVERT_ONE_REVISION &&
+                            !record_is_equivalent(current, find_change(&builder->changes, current)),
+        .is_recreated = current->create_revision != wanted->create_revision,
+        .is_being_deleted = is_being_deleted(plan, wanted, current)};
+}
+
+static int follow_decision(const struct revert_plan *plan, enum v3_revert_decision decision,
+                           struct revert_step *step, const struct record *current,
+                           struct ms_err *err)
+{
+    switch (decision) {
+    case V3_DECISION_CREATE:
+        step->action = REVERT_CREATE;
+        break;
+    case V3_DECISION_UPDATE:
+        step->action = REVERT_UPDATE;
+        break;
+    case V3_DECISION_DELETE:
+        step->action = REVERT_DELETE;
+        break;
+    case V3_DECISION_NOTHING:
+    case V3_DECISION_SKIP_LOST_LEASE:
+    case V3_DECISION_SKIP_RECREATED:
         step->action = REVERT_SKIP;
-        step->has_changed = true;
-    } else if (step->has_lost_lease && !plan->drops_lost_leases) {
-        step->action = REVERT_SKIP;
-    } else if (plan->kind == REVERT_ONE_REVISION &&
-               !record_is_equivalent(current, find_change(&builder->changes, current))) {
+        step->has_changed = decision == V3_DECISION_SKIP_RECREATED;
+        break;
+    case V3_DECISION_CONFLICT:
         return revert_plan_yield(plan, step, current,
                                  ", after that change; undo that first, keep it with "
                                  "--skip-changed, or discard it with revert",
                                  err);
-    } else if (step->wanted.is_deletion) {
-        step->action = REVERT_DELETE;
-    } else {
-        step->action = current->is_deletion ? REVERT_CREATE : REVERT_UPDATE;
     }
     return MS_OK;
 }
@@ -126,21 +138,23 @@ static int add_step(struct builder *builder, struct record *wanted, const struct
 {
     struct revert_plan *plan = builder->plan;
     struct revert_step step = {.wanted = *wanted, .mod_revision = current->mod_revision};
+    struct v3_revert_facts facts = facts_of(builder, wanted, current);
 
     if (selection_is_terminating(&plan->selection, wanted)) {
         return reject_terminating(wanted, err);
     }
-    plan->younger_count += plan->kind == REVERT_DELETIONS && wanted->is_deletion &&
+    plan->younger_count += plan->kind == V3_REVERT_DELETIONS && wanted->is_deletion &&
                            current->is_deletion && find_change(&builder->changes, wanted) != NULL;
-    if (is_concerned(plan, wanted, current)) {
+    if (ms_revert_decide(&facts) != V3_DECISION_NOTHING) {
         MS_TRY(client_lease_has_ended(plan->client, &builder->leases, wanted->lease,
                                       &step.has_lost_lease, err));
+        facts.has_lost_lease = step.has_lost_lease;
         step.wanted.lease = step.has_lost_lease ? 0 : wanted->lease;
     }
-    if (!is_concerned(plan, &step.wanted, current)) {
+    if (ms_revert_decide(&facts) == V3_DECISION_NOTHING) {
         return MS_OK;
     }
-    MS_TRY(decide(builder, &step, current, err));
+    MS_TRY(follow_decision(plan, ms_revert_decide(&facts), &step, current, err));
     if (MS_ARRAY_RESERVE(&plan->steps, &plan->capacity, plan->count + 1) != MS_OK) {
         return ms_err_set(err, MS_ENOMEM, 0, "out of memory");
     }
@@ -184,11 +198,11 @@ static int consider(struct builder *builder, const struct record *old, struct ms
 static int read_history(struct builder *builder, struct ms_err *err)
 {
     struct revert_plan *plan = builder->plan;
-    const bool is_undo = plan->kind == REVERT_ONE_REVISION;
+    const bool is_undo = plan->kind == V3_REVERT_ONE_REVISION;
     const struct records *namespaces = &plan->selection.namespaces;
     /* Kubernetes begins to delete an object with a put. */
     const bool omits_puts =
-        plan->kind == REVERT_DELETIONS && plan->selection.namespace_name == NULL;
+        plan->kind == V3_REVERT_DELETIONS && plan->selection.namespace_name == NULL;
     struct client_history history = {.client = plan->client,
                                      .keys = plan->selection.range,
                                      .first = plan->target + 1,
@@ -229,7 +243,7 @@ static int merge(struct builder *builder, struct buffer *input, struct scan *sca
     struct record old;
 
     MS_TRY(change_file_next(plan->backup_fd, input, &old, &done_bytes, err));
-    if (plan->kind == REVERT_EVERYTHING) {
+    if (plan->kind == V3_REVERT_EVERYTHING) {
         MS_TRY(scan_next(scan, &live, err));
     }
     while (live != NULL || old.key.len_bytes > 0) {
@@ -275,7 +289,7 @@ int revert_plan_build(struct revert_plan *plan, struct ms_err *err)
     struct builder builder = {.plan = plan};
     int rc;
 
-    plan->skips_changed |= plan->kind == REVERT_DELETIONS;
+    plan->skips_changed |= plan->kind == V3_REVERT_DELETIONS;
     plan->hold.revision = has_backup ? plan->preview : plan->target;
     MS_TRY(client_hold_renew(plan->client, &plan->hold, err));
     MS_TRY_GOTO(out, (has_backup ? read_backup : read_history)(&builder, err));

@@ -1,6 +1,7 @@
 /*
  * A revert plan: the writes that return some keys to an earlier state. The plan neither prints nor
- * asks anything. revert_apply.h carries it out.
+ * asks anything. common/kv/revert_rule.h decides about each key, and revert_apply.h makes the
+ * writes.
  *
  * The plan is derived from the state at two revisions, the target and the preview, and has the
  * cluster hold their history. A later run can therefore derive it again, and recognize the writes
@@ -18,13 +19,6 @@
 #include "supervisor/ctl/cli/progress.h"
 #include "supervisor/ctl/client/history.h"
 #include "supervisor/ctl/keys/selection.h"
-
-/* Which changes are taken back. */
-enum revert_kind {
-    REVERT_ONE_REVISION, /* Those of the revision after the target. */
-    REVERT_EVERYTHING,   /* All since the target. */
-    REVERT_DELETIONS,    /* The deletions since the target. */
-};
 
 enum revert_action {
     REVERT_CREATE,
@@ -48,7 +42,7 @@ struct revert_plan {
     /* The caller sets these fields, and zeroes the others. */
     struct client *client;
     struct progress *progress;
-    enum revert_kind kind;
+    enum v3_revert_kind kind;
     struct selection selection; /* Owned. */
     uint64_t target;            /* The revision whose versions are written again. */
     uint64_t preview;           /* The store's revision at the time of the preview. */

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "common/base/ascii.h"
-#include "common/v3/proto.h"
+#include "common/kv/kubernetes.h"
 
 #define NAMESPACES "/namespaces/"
 
@@ -125,21 +125,6 @@ bool selection_is_terminating(const struct selection *selection, const struct re
            memmem(ms_bytes_chars(value), value.len_bytes, phase, strlen(phase)) != NULL;
 }
 
-/* Replaces *message with one of its fields. Returns false if it has none with that number. */
-static bool enter_field(struct ms_bytes *message, uint64_t number, uint64_t *integer)
-{
-    struct v3_proto_field field;
-
-    while (v3_proto_next_field(message, &field)) {
-        if (field.number == number) {
-            *message = field.bytes;
-            *integer = field.integer;
-            return true;
-        }
-    }
-    return false;
-}
-
 static bool read_json_deletion_time(struct ms_bytes value, char out[static MS_CLOCK_TIME_BYTES])
 {
     static constexpr char name[] = "deletionTimestamp";
@@ -159,24 +144,10 @@ static bool read_json_deletion_time(struct ms_bytes value, char out[static MS_CL
 
 bool selection_read_deletion_time(struct ms_bytes value, char out[static MS_CLOCK_TIME_BYTES])
 {
-    /* The fields of Kubernetes' Unknown, of any object, of ObjectMeta and of Time. */
-    enum {
-        RAW = 2,
-        METADATA = 1,
-        DELETION_TIMESTAMP = 9,
-        SECONDS = 1
-    };
-    static constexpr char magic[] = "k8s";
-    uint64_t time_s = 0;
+    uint64_t time_s;
 
-    if (value.len_bytes < sizeof(magic) || memcmp(value.data, magic, sizeof(magic)) != 0) {
+    if (!ms_kubernetes_deletion_time(value, &time_s)) {
         return read_json_deletion_time(value, out);
-    }
-    value = ms_bytes_of(value.data + sizeof(magic), value.len_bytes - sizeof(magic));
-    if (!enter_field(&value, RAW, &time_s) || !enter_field(&value, METADATA, &time_s) ||
-        !enter_field(&value, DELETION_TIMESTAMP, &time_s) ||
-        !enter_field(&value, SECONDS, &time_s)) {
-        return false;
     }
     (void)ms_clock_format_time(time_s, out);
     return true;

@@ -195,9 +195,9 @@ Test(metrics, request_latency_is_recorded_by_route)
 
     metrics_fixture_init(&f);
     apid = ms_metrics_slot(f.page, MS_ROLE_APID, 0);
-    ms_metrics_observe_request(apid, MS_ROUTE_DELETE, 15000);
+    ms_metrics_observe_request(apid, MS_ROUTE_DELETE, 204, 15000);
     /* Health checks are counted in the "other" histogram. */
-    ms_metrics_observe_request(apid, MS_ROUTE_HEALTH, 15000);
+    ms_metrics_observe_request(apid, MS_ROUTE_HEALTH, 200, 15000);
     assert_line(&f, "metastore_http_request_duration_seconds_count{route=\"delete\"} 1");
     assert_line(&f, "metastore_http_request_duration_seconds_count{route=\"other\"} 1");
     assert_line(&f, "metastore_http_request_duration_seconds_count{route=\"get\"} 0");

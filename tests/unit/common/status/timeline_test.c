@@ -32,7 +32,7 @@ static void serve(uint32_t worker, enum ms_route route, int status, uint64_t dur
     struct ms_metrics *apid = ms_metrics_slot(page, MS_ROLE_APID, worker);
 
     ms_metrics_count_request(apid, route, status);
-    ms_metrics_observe_request(apid, route, MS(duration_ms));
+    ms_metrics_observe_request(apid, route, status, MS(duration_ms));
 }
 
 static void store(node_id member, uint64_t time_ms, uint64_t wall_ms)
