@@ -388,11 +388,11 @@ endif
 	@tests/simulator/run.py $(BUILD)/scenario 1-2 --failover --rounds=5 || test $$? = 77
 	@$(MAKE) test-operator
 
-# The console tests need a browser, so they are not part of `make test-all`.
+# The console tests need a browser, so they are not part of `make test-all`. VIA is proxy or firefox.
 .PHONY: test-console
 test-console: deps
 	@$(MAKE) $(BUILDING) all
-	@tests/console/run.sh $(BUILD) $(T)
+	@MS_CONSOLE_VIA=$(VIA) tests/console/run.sh $(BUILD) $(T)
 
 # Plants causes of slowness, and then runs a healthy cluster for HEALTHY_SECONDS.
 HEALTHY_SECONDS ?= 60

@@ -30,6 +30,12 @@ static const uint8_t app_js[] = {
 static const uint8_t bytes_js[] = {
 #embed "web/bytes.js"
 };
+static const uint8_t certificates_js[] = {
+#embed "web/certificates.js"
+};
+static const uint8_t changes_js[] = {
+#embed "web/changes.js"
+};
 static const uint8_t cluster_js[] = {
 #embed "web/cluster.js"
 };
@@ -75,11 +81,20 @@ static const uint8_t metrics_js[] = {
 static const uint8_t monitor_js[] = {
 #embed "web/monitor.js"
 };
+static const uint8_t objects_js[] = {
+#embed "web/objects.js"
+};
 static const uint8_t overview_js[] = {
 #embed "web/overview.js"
 };
 static const uint8_t plot_js[] = {
 #embed "web/plot.js"
+};
+static const uint8_t previews_js[] = {
+#embed "web/previews.js"
+};
+static const uint8_t revert_js[] = {
+#embed "web/revert.js"
 };
 static const uint8_t session_js[] = {
 #embed "web/session.js"
@@ -105,6 +120,9 @@ static const uint8_t users_js[] = {
 static const uint8_t views_js[] = {
 #embed "web/views.js"
 };
+static const uint8_t watch_js[] = {
+#embed "web/watch.js"
+};
 static const uint8_t widgets_js[] = {
 #embed "web/widgets.js"
 };
@@ -119,17 +137,19 @@ static const uint8_t widgets_js[] = {
 
 const struct console_file console_page = ROW(index, html, HTML);
 const struct console_file console_files[] = {
-    ROW(icon, svg, SVG),      ROW(base, css, CSS),       ROW(screens, css, CSS),
-    ROW(access, js, SCRIPT),  ROW(align, js, SCRIPT),    ROW(api, js, SCRIPT),
-    ROW(app, js, SCRIPT),     ROW(bytes, js, SCRIPT),    ROW(cluster, js, SCRIPT),
-    ROW(detail, js, SCRIPT),  ROW(diff, js, SCRIPT),     ROW(dom, js, SCRIPT),
-    ROW(editor, js, SCRIPT),  ROW(events, js, SCRIPT),   ROW(format, js, SCRIPT),
-    ROW(health, js, SCRIPT),  ROW(hex, js, SCRIPT),      ROW(history, js, SCRIPT),
-    ROW(keys, js, SCRIPT),    ROW(leases, js, SCRIPT),   ROW(login, js, SCRIPT),
-    ROW(metrics, js, SCRIPT), ROW(monitor, js, SCRIPT),  ROW(overview, js, SCRIPT),
-    ROW(plot, js, SCRIPT),    ROW(session, js, SCRIPT),  ROW(store, js, SCRIPT),
-    ROW(tenants, js, SCRIPT), ROW(timeline, js, SCRIPT), ROW(tree, js, SCRIPT),
-    ROW(usage, js, SCRIPT),   ROW(users, js, SCRIPT),    ROW(views, js, SCRIPT),
+    ROW(icon, svg, SVG),       ROW(base, css, CSS),       ROW(screens, css, CSS),
+    ROW(access, js, SCRIPT),   ROW(align, js, SCRIPT),    ROW(api, js, SCRIPT),
+    ROW(app, js, SCRIPT),      ROW(bytes, js, SCRIPT),    ROW(certificates, js, SCRIPT),
+    ROW(changes, js, SCRIPT),  ROW(cluster, js, SCRIPT),  ROW(detail, js, SCRIPT),
+    ROW(diff, js, SCRIPT),     ROW(dom, js, SCRIPT),      ROW(editor, js, SCRIPT),
+    ROW(events, js, SCRIPT),   ROW(format, js, SCRIPT),   ROW(health, js, SCRIPT),
+    ROW(hex, js, SCRIPT),      ROW(history, js, SCRIPT),  ROW(keys, js, SCRIPT),
+    ROW(leases, js, SCRIPT),   ROW(login, js, SCRIPT),    ROW(metrics, js, SCRIPT),
+    ROW(monitor, js, SCRIPT),  ROW(objects, js, SCRIPT),  ROW(overview, js, SCRIPT),
+    ROW(plot, js, SCRIPT),     ROW(previews, js, SCRIPT), ROW(revert, js, SCRIPT),
+    ROW(session, js, SCRIPT),  ROW(store, js, SCRIPT),    ROW(tenants, js, SCRIPT),
+    ROW(timeline, js, SCRIPT), ROW(tree, js, SCRIPT),     ROW(usage, js, SCRIPT),
+    ROW(users, js, SCRIPT),    ROW(views, js, SCRIPT),    ROW(watch, js, SCRIPT),
     ROW(widgets, js, SCRIPT),
 };
 const size_t console_file_count = sizeof(console_files) / sizeof(console_files[0]);

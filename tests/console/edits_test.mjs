@@ -98,10 +98,10 @@ scenario('a diff shows white space, line endings and invisible characters', asyn
     await node.has('/5', cases[5][0]);
 });
 
-scenario('names, passwords and permissions keep their spaces', async (tools) => {
+scenario('passwords, permissions and the inside of names keep their spaces', async (tools) => {
     const {page, node, open, see, press, confirm, logIn} = tools;
     const fill = (label, text) => page.getByRole('dialog').getByLabel(label).fill(text);
-    const [user, role, password, key] = [' b  ob ', ' my  role ', ' p  w ', ' /a  b '];
+    const [user, role, password, key] = ['b  ob', 'my  role', ' p  w ', ' /a  b '];
 
     await node.enableAuthentication();
     await open('#users');

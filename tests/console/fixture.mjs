@@ -9,8 +9,11 @@ import {createRequire} from 'node:module';
 import {test} from 'node:test';
 
 import {Cluster, TIMEOUT_MS} from './nodes.mjs';
+import {startProxies} from './proxy.mjs';
 
 const DIR = process.env.MS_CONSOLE_DIR;
+/** 'chromium', 'proxy' for Chromium behind a proxy, or 'firefox'. */
+export const VIA = process.env.MS_CONSOLE_VIA;
 const installed = createRequire(`${DIR}/`);
 const DESKTOP = {width: 1280, height: 800};
 const PHONE = {width: 400, height: 800};
@@ -20,7 +23,7 @@ async function inspect(page, name) {
     await page.evaluate(installed('axe-core').source);
     for (const viewport of [PHONE, DESKTOP]) {
         for (const colorScheme of ['dark', 'light']) {
-            const label = `${name}-${colorScheme}-${viewport.width}`;
+            const label = `${VIA === 'chromium' ? '' : `${VIA}-`}${name}-${colorScheme}-${viewport.width}`;
 
             await page.setViewportSize(viewport);
             await page.emulateMedia({colorScheme});
@@ -35,7 +38,7 @@ async function inspect(page, name) {
     }
 }
 
-function toolsFor(page, cluster) {
+function toolsFor(page, cluster, proxies) {
     const press = (name, within = page) => within.getByRole('button', {name, exact: true}).click();
 
     return {
@@ -44,7 +47,7 @@ function toolsFor(page, cluster) {
         node: cluster.nodes[0],
         value: page.getByRole('main').getByRole('textbox', {name: 'Value'}),
         item: (name) => page.getByRole('treeitem', {name}),
-        open: (hash, node = cluster.nodes[0]) => page.goto(`${node.url}/ui/${hash}`),
+        open: (hash, node = cluster.nodes[0]) => page.goto(`${proxies?.urls.get(node) ?? node.url}/ui/${hash}`),
         see: (text, within = page) => within.getByText(text).first().waitFor(),
         press,
         confirm: (verb) => press(verb, page.getByRole('dialog')),
@@ -59,35 +62,54 @@ function toolsFor(page, cluster) {
     };
 }
 
+function launch() {
+    const {chromium, firefox} = installed('playwright-core');
+    const executablePath = process.env.MS_BROWSER;
+
+    /* This channel drives an unmodified Firefox, through WebDriver BiDi. */
+    return VIA === 'firefox'
+        ? firefox.launch({executablePath, channel: 'moz-firefox'})
+        : chromium.launch({executablePath, args: ['--disable-lcd-text']});
+}
+
 /**
  * Defines a test. Set requestsFail if the test causes failed requests, because the browser logs
  * those as errors even if the page handles them.
  */
 export function scenario(name, body, {size = 1, requestsFail = false, ...forPage} = {}) {
     test(name, async (context) => {
-        const browser = await installed('playwright-core').chromium
-            .launch({executablePath: process.env.MS_CHROMIUM, args: ['--disable-lcd-text']});
-        const page = await browser.newPage({viewport: DESKTOP, ...forPage});
+        const browser = await launch();
         const cluster = new Cluster();
         const errors = [];
+        let page;
+        let proxies;
 
-        page.setDefaultTimeout(TIMEOUT_MS);
-        page.on('pageerror', (error) => errors.push(error.stack));
-        page.on('console', (message) => {
-            const isExpected = requestsFail && message.text().startsWith('Failed to load resource');
+        async function newPage(options) {
+            page = await browser.newPage({viewport: DESKTOP, ...options});
+            page.setDefaultTimeout(TIMEOUT_MS);
+            page.on('pageerror', (error) => errors.push(error.stack));
+            page.on('console', (message) => {
+                const isExpected = requestsFail && message.text().startsWith('Failed to load resource');
 
-            if (message.type() === 'error' && !isExpected) errors.push(message.text());
-        });
+                if (message.type() === 'error' && !isExpected) errors.push(message.text());
+            });
+            return toolsFor(page, cluster, proxies);
+        }
+
         try {
             await cluster.bootstrap(size);
-            await body({...toolsFor(page, cluster), report: (text) => context.diagnostic(text)});
+            if (VIA === 'proxy') proxies = await startProxies(cluster.nodes, cluster.makeDirectory('proxy'));
+            const tools = await newPage({...proxies?.forPage, ...forPage});
+
+            await body({...tools, newPage, report: (text) => context.diagnostic(text)});
             assert.deepEqual(errors, []);
         } catch (error) {
             console.error(errors, ...cluster.nodes.map(({log}) => log));
-            await page.screenshot({path: `${DIR}/failed-${name.replace(/\W+/g, '-')}.png`});
+            await page?.screenshot({path: `${DIR}/failed-${name.replace(/\W+/g, '-')}.png`});
             throw error;
         } finally {
             await browser.close();
+            proxies?.close();
             await cluster.destroy();
         }
     });

@@ -16,8 +16,8 @@ function field(number, ...parts) {
     return Buffer.concat([Buffer.from([number << 3 | 2, ...length]), body]);
 }
 
-/** Returns a Pod as kube-apiserver stores it. */
-const pod = (app) => Buffer.concat([Buffer.from('k8s\0'), field(1, field(1, 'v1'), field(2, 'Pod')),
+/** Returns a Pod as protobuf, without the prefix by which the node would know how to decode it. */
+const pod = (app) => Buffer.concat([Buffer.from('k9s\0'), field(1, field(1, 'v1'), field(2, 'Pod')),
     field(2,
         field(1, field(1, 'web-0'), field(3, 'default'),
             field(5, '8c1f6a52-3b0e-4c55-9d1a-6f2e7b9c0d43'),
@@ -34,7 +34,7 @@ scenario('a protobuf value is shown as a hex dump, and its diff marks bytes', as
     await node.put(key, pod('web-canary'));
     await open(`#keys:${key}`);
     assert.equal(await dumpOf(page).first().textContent(),
-        '00000000  6b 38 73 00 0a 09 0a 02  76 31 12 03 50 6f 64 12  |k8s.....v1..Pod.|');
+        '00000000  6b 39 73 00 0a 09 0a 02  76 31 12 03 50 6f 64 12  |k9s.....v1..Pod.|');
     assert.equal(await dumpOf(page).last().textContent(),
         '000000a0  65 72 2d 31 3c 2f 62 3e                           |er-1</b>|');
     assert.ok(await value.isHidden());

@@ -36,6 +36,16 @@ export async function freePort() {
     return Number((await run(program, ['1'])).stdout);
 }
 
+/** Creates a certificate for 127.0.0.1, which is self-signed unless there is an issuer. */
+export async function sign(dir, name, issuer) {
+    const [certPath, keyPath] = ['crt', 'key'].map((extension) => `${dir}/${name}.${extension}`);
+
+    await run('openssl', ['req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes',
+        '-subj', `/CN=${name}`, '-addext', 'subjectAltName=IP:127.0.0.1', '-keyout', keyPath, '-out', certPath,
+        ...issuer ? ['-CA', issuer.certPath, '-CAkey', issuer.keyPath] : []]);
+    return {certPath, keyPath};
+}
+
 class Node {
     #dir;
     #child = null;
@@ -52,7 +62,7 @@ class Node {
     }
 
     /** Starts the node and waits until probe succeeds. Reuses the previous options by default. */
-    async start(options = this.options, probe = '/readyz') {
+    async start(options = this.options, probe = '/readyz', isReady = () => this.send('GET', probe)) {
         const port = new URL(this.url).port;
         const [program, ...words] = [...this.launcher, process.env.MS_BINARY];
 
@@ -63,19 +73,23 @@ class Node {
             {stdio: ['ignore', 'ignore', 'pipe']});
         this.#child.stderr.on('data', (text) => this.log += text);
         this.#exit = once(this.#child, 'close');
-        await eventually(() => this.send('GET', probe), {timeoutMs: START_TIMEOUT_MS});
+        await eventually(isReady, {timeoutMs: START_TIMEOUT_MS});
     }
 
-    /** Restarts the node with a self-signed TLS certificate, which this process then trusts. */
-    async switchToTls() {
-        const [cert, key] = ['cert', 'key'].map((name) => `${this.#dir.data}/${name}.pem`);
+    /**
+     * Restarts the node with a self-signed TLS certificate, which this process then trusts. If the
+     * options demand a certificate from clients, pass one.
+     */
+    async switchToTls(options = [], client = null) {
+        const {certPath, keyPath} = await sign(this.#dir.data, 'node');
+        const isReady = () => this.ctl('--cacert', certPath, '--cert', client.certPath, '--key', client.keyPath, 'status');
 
-        await run('openssl', ['req', '-x509', '-newkey', 'rsa:2048', '-nodes', '-subj', '/CN=test',
-            '-addext', 'subjectAltName=IP:127.0.0.1', '-keyout', key, '-out', cert]);
-        setDefaultCACertificates([readFileSync(cert)]);
+        this.certPath = certPath;
+        setDefaultCACertificates([readFileSync(certPath)]);
         await this.kill();
         this.url = this.url.replace('http:', 'https:');
-        await this.start([...this.options, '--tls-cert', cert, '--tls-key', key]);
+        await this.start([...this.options, '--tls-cert', certPath, '--tls-key', keyPath, ...options],
+            '/readyz', client ? isReady : undefined);
     }
 
     /** Kills the node and waits until its workers have exited too. */

@@ -13,10 +13,15 @@ if ! command -v npm >/dev/null; then
 fi
 
 packages=(fonts-inter openssl python3)
-command -v chromium >/dev/null || packages+=(chromium)
+case ${MS_CONSOLE_VIA:=chromium} in
+chromium | proxy) browser=chromium ;;
+firefox) browser=firefox-esr ;;
+*) echo "VIA must be chromium, proxy or firefox" >&2 && exit 1 ;;
+esac
+command -v $browser >/dev/null || packages+=("$browser")
 "$here/../../deploy/install-deps.sh" "${packages[@]}"
-MS_CHROMIUM=$(command -v chromium)
-export MS_CHROMIUM
+MS_BROWSER=$(command -v $browser)
+export MS_BROWSER MS_CONSOLE_VIA
 
 mkdir -p "$MS_CONSOLE_DIR"
 if ! cmp -s "$here/package.json" "$MS_CONSOLE_DIR/installed"; then

@@ -92,6 +92,11 @@ class Access extends EventTarget {
         return this.#ranges;
     }
 
+    /** Returns the readable ranges among the keys that have a prefix. */
+    async readableWith(prefix) {
+        return clip(await this.readable(), prefix || MIN_KEY, prefixEnd(prefix));
+    }
+
     async run() {
         session.addEventListener('login', () => this.#firstLoad = this.#refresh());
         session.addEventListener('denied', () => this.#refresh());

@@ -3,6 +3,7 @@
  */
 import {access} from './access.js';
 import {isAbort, isRemote} from './api.js';
+import {openChanges} from './changes.js';
 import {openCluster} from './cluster.js';
 import {h, render} from './dom.js';
 import {openEvents} from './events.js';
@@ -27,6 +28,7 @@ import {badge, icon, notice, toast} from './widgets.js';
 const SCREENS = [
     {name: 'overview', title: 'Overview', icon: 'overview', open: openOverview},
     {name: 'keys', title: 'Keys', icon: 'key', open: openKeys},
+    {name: 'changes', title: 'Changes', icon: 'changes', open: openChanges},
     {name: 'leases', title: 'Leases', icon: 'clock', open: openLeases},
     {name: 'usage', title: 'Usage', icon: 'usage', open: openUsage},
     {name: 'cluster', title: 'Cluster', icon: 'cluster', open: openCluster},

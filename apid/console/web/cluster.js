@@ -233,15 +233,17 @@ export function openCluster(element, signal) {
     function draw() {
         const {node} = monitor;
         const {self, leader, members, health, version, metrics} = node;
+        const columns = node.isRoot ? COLUMNS : COLUMNS.slice(0, -1);
 
         render(element,
             heading('Cluster', `As seen by node ${nameOf(self)} · version ${version.metastore} · ` +
                 `cluster version ${count(metrics.sum('cluster_version'))}`,
-                button([icon('plus'), 'Add member'], add,
+                node.isRoot && button([icon('plus'), 'Add member'], add,
                     {class: 'primary', disabled: !leader || !monitor.isCurrent})),
             tiles(node),
             card('Members', null,
-                h('div.members', table(COLUMNS, members.map((member) => memberRow(member, node)))),
+                h('div.members', table(columns, members.map((member) => memberRow(member, node).slice(0, columns.length)))),
+                !node.isRoot && h('p.muted', 'Changing the members requires the root role.'),
                 leader && members.filter(({nextStep}) => nextStep).map(nextStepOf),
                 health.notes.map((note) => notice('warn', 'Note:', `${note}.`))),
             health.zones.length > 0 && card('Zones', null, zones(health)),

@@ -12,13 +12,17 @@ import {h, render} from './dom.js';
 import {Editor} from './editor.js';
 import {count, duration, leaseName} from './format.js';
 import {KeyHistory} from './history.js';
+import {describe} from './objects.js';
 import {session} from './session.js';
 import {get, getLease, lastVersion, swap} from './store.js';
 import {badge, button, card, confirmDialog, icon, notice, toast} from './widgets.js';
 
 const LEASE_EVERY_MS = 1000;
 
-/** Maps each key to its unsaved edit, {editor, base}. Drafts survive navigation within the page. */
+/**
+ * Maps each key to its unsaved edit, {editor, base, sent}. sent has the saves whose outcome is
+ * unknown. Drafts survive navigation within the page, and other writes of their key.
+ */
 const drafts = new Map();
 
 addEventListener('beforeunload', (event) => {
@@ -37,13 +41,16 @@ export class Detail {
     #current;
     /** The lease of the latest version that this view has seen, even if it was deleted since. */
     #lastLease;
+    /** If the key is deleted: whether its last lease has ended, or undefined if that is unknown. */
+    #hasExpired;
     #isSaving = false;
     #info = h('span.muted');
     #lease = h('span', {role: 'timer'});
     #conflict = h('div', {role: 'alert'});
     #actions = h('div.bar');
     #denial = h('div', {role: 'alert'});
-    #content;
+    #valueCard;
+    #historyCard;
 
     /** onwrite() is called after each write made by this view. Call load() to fetch the key. */
     constructor(key, signal, onwrite) {
@@ -55,12 +62,11 @@ export class Detail {
         this.#editor.onedit = () => this.#beginDraft();
         this.#editor.element.hidden = true;
         this.title = h('h2.mono.name', {tabindex: -1}, pathOf(key));
-        this.#content = h('div.stack',
-            h('section.card', {onkeydown: (event) => this.#onKey(event)},
-                h('div', this.title, h('div.bar', this.#info, this.#lease)),
-                this.#conflict, this.#editor.element, this.#actions),
-            card('History', null, this.#history.element));
-        this.element = h('div.stack', this.#denial, this.#content);
+        this.#valueCard = h('section.card', {onkeydown: (event) => this.#onKey(event)},
+            h('div', this.title, h('div.bar', this.#info, this.#lease)),
+            this.#conflict, this.#editor.element, this.#actions);
+        this.#historyCard = card('History', null, this.#history.element);
+        this.element = h('div.stack', this.#denial, this.#valueCard, this.#historyCard);
         this.#countDown();
     }
 
@@ -71,20 +77,60 @@ export class Detail {
             await this.#loadVersions();
         } catch (error) {
             if (!error.isDenied) throw error;
-            denial = notice('bad', error.message, h('p.mono', pathOf(this.key)));
+            denial = notice('bad', error.message, h('p.mono', pathOf(this.key)),
+                drafts.has(this.key) && h('p', 'Your unsaved text is kept below.'));
         }
         render(this.#denial, denial);
-        this.#content.hidden = denial !== null;
+        this.#historyCard.hidden = denial !== null;
+        this.#valueCard.hidden = denial !== null && !drafts.has(this.key);
+        if (denial && drafts.has(this.key)) this.#editor.element.hidden = false;
     }
 
     async #loadVersions() {
         const known = this.#current;
         const version = await get(this.key, this.#signal);
 
+        await describe([version?.value], this.#signal);
         /* A write completed during the read, so the result may be stale. */
         if (this.#current !== known) return this.#loadVersions();
         this.#setCurrent(version);
-        return this.#history.load(version);
+        await this.#history.load(version);
+        if (!version) await this.#explainDeletion();
+    }
+
+    async #explainDeletion() {
+        const lease = this.#lastLease ?? drafts.get(this.key)?.base?.lease;
+
+        try {
+            this.#hasExpired = Boolean(lease) && await getLease(lease, this.#signal) === null;
+        } catch (error) {
+            /* Without a leader, the deletion stays unexplained. */
+            if (!isRemote(error)) throw error;
+        }
+        this.#draw();
+    }
+
+    #conflictTitle() {
+        if (this.#current) return 'Another client changed this key while you were editing.';
+        if (this.#hasExpired) return 'This key was deleted while you were editing, and its lease has ended.';
+        return this.#hasExpired === false
+            ? 'Another client deleted this key while you were editing.'
+            : 'This key was deleted while you were editing.';
+    }
+
+    /** Recognizes a save that has taken effect although its response was lost. */
+    #adoptOwnSave() {
+        const draft = drafts.get(this.key);
+        const current = this.#current;
+        const isOwn = ({base, value}) => current.value === value && current.number === (base?.number ?? 0) + 1;
+
+        if (!current || !draft?.sent.some(isOwn)) return;
+        Object.assign(draft, {base: current, sent: []});
+        if (this.#editor.holds(current.value)) {
+            drafts.delete(this.key);
+            this.#editor.show(current.value);
+        }
+        toast(`Saved ${showKey(this.key)}. Only the response was lost.`);
     }
 
     #setCurrent(version) {
@@ -92,7 +138,7 @@ export class Detail {
             this.#editor.show(version.value);
         }
         this.#current = version;
-        if (version) this.#lastLease = version.lease;
+        if (version) [this.#lastLease, this.#hasExpired] = [version.lease, undefined];
         this.#draw();
     }
 
@@ -117,6 +163,7 @@ export class Detail {
 
     #draw() {
         if (this.#isSaving) return; /* our own write would look like a conflict */
+        this.#adoptOwnSave();
         const current = this.#current;
         const draft = drafts.get(this.key);
         const conflicts = Boolean(draft) && draft.base?.revision !== current?.revision;
@@ -126,21 +173,20 @@ export class Detail {
         render(this.#info, current
             ? `version ${count(current.number)} · revision ${count(current.revision)} · ` +
                 `created at revision ${count(current.created)}`
-            : 'This key does not exist.',
+            : ['This key does not exist.', this.#hasExpired && ' Its lease has ended.'],
         lease && [' · lease ', h('a.mono.whole', {href: `#leases:${lease}`}, lease)]);
-        render(this.#conflict, conflicts && notice('warn',
-            `Another client ${current ? 'changed' : 'deleted'} this key while you were editing.`,
-            'Your edit has not been saved. Their change:',
+        render(this.#conflict, conflicts && notice('warn', this.#conflictTitle(),
+            'Your edit has not been saved. The change:',
             difference(draft.base?.value, current?.value),
             h('div.bar',
                 button('Discard mine', () => this.#discard()),
                 button('Overwrite with mine', () => this.#save(current), {class: 'bad'}))));
-        render(this.#actions, current && [
+        render(this.#actions, (current || draft && !conflicts) && [
             button('Save', () => this.#save(draft.base),
                 {class: 'primary', disabled: !draft || conflicts, title: 'Ctrl+Enter'}),
             button('Discard', () => this.#discard(), {disabled: !draft}),
             h('span.muted.grow', draft && 'unsaved changes'),
-            button('Delete', () => this.#askToDelete(), {class: 'bad'}),
+            current && button('Delete', () => this.#askToDelete(), {class: 'bad'}),
         ]);
     }
 
@@ -152,7 +198,7 @@ export class Detail {
 
     #beginDraft() {
         if (drafts.has(this.key)) return;
-        drafts.set(this.key, {editor: this.#editor, base: this.#current});
+        drafts.set(this.key, {editor: this.#editor, base: this.#current, sent: []});
         this.#draw();
     }
 
@@ -171,8 +217,12 @@ export class Detail {
         try {
             const lease = base ? base.lease : await this.#formerLease();
 
-            await this.#write(base, {value, lease}, 'Saved');
+            const {sent} = drafts.get(this.key);
+
+            sent.push({base, value});
+            if (!await this.#write(base, {value, lease}, 'Saved')) sent.pop();
         } finally {
+            this.#onwrite();
             this.#isSaving = this.#editor.element.inert = false;
             this.#draw();
         }
@@ -190,20 +240,23 @@ export class Detail {
     async #write(base, wanted, verb) {
         const {succeeded, current} = await swap(this.key, base, wanted);
         const undo = () => this.#replace(current, base, 'Reverted');
+        const draft = verb !== 'Saved' && drafts.get(this.key);
 
+        if (succeeded && draft) draft.base = current;
         this.#setCurrent(current);
         this.#onwrite();
         if (succeeded) {
-            this.#discard();
-            toast(`${verb} ${showKey(this.key)}`, {undo});
+            if (!draft) this.#discard();
+            toast(`${verb} ${showKey(this.key)}${draft ? '. Your unsaved text is still in the editor.' : ''}`, {undo});
         }
         return succeeded;
     }
 
     async #replace(base, wanted, verb) {
-        if (!await this.#write(base, wanted, verb)) {
-            toast('Not applied: another client changed the key in the meantime.', {tone: 'bad'});
-        }
+        if (await this.#write(base, wanted, verb)) return;
+        /* An earlier attempt may have lost its response. */
+        if (this.#current?.value === wanted?.value) toast(`${showKey(this.key)} is already as you wanted it.`);
+        else toast('Not applied: the key has changed in the meantime.', {tone: 'bad'});
     }
 
     #askToDelete() {

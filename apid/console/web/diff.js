@@ -7,6 +7,7 @@ import {compactJson, indentJson, isJson, toText} from './bytes.js';
 import {h} from './dom.js';
 import {plural} from './format.js';
 import {dumpLine, lineBytes} from './hex.js';
+import {objectText} from './objects.js';
 
 const CONTEXT_LINES = 2;
 const LINES_SHOWN = 300;
@@ -73,10 +74,10 @@ const gap = (text) => h('span.muted', '⋯', text && ` ${text}`);
 const frame = (selector, lines) =>
     h(selector, {role: 'group', 'aria-label': 'Differences', tabindex: 0}, lines);
 
-function textDifference(texts) {
+function textDifference(texts, isObject) {
     const isIndented = texts.every((text) => !text || isCompactJson(text));
     const lines = compare(...texts.map((text) => linesOf(text, isIndented)));
-    const row = ({tag, text}) => h(tag, tag === 'span' ? text : revealed(text, isIndented));
+    const row = ({tag, text}) => h(tag, tag === 'span' ? text : revealed(isObject ? text.trimEnd() : text, isIndented || isObject));
     const kept = [...lines.keys()].filter((at) => lines
         .slice(Math.max(0, at - CONTEXT_LINES), at + CONTEXT_LINES + 1)
         .some(({tag}) => tag !== 'span'));
@@ -164,7 +165,13 @@ function binaryDifference(before, after) {
 
 export function difference(before = '', after = '') {
     if (before === after) return h('p.muted', `The value is ${after ? 'unchanged' : 'empty'}.`);
+    const objects = [before, after].map((value) => value && objectText(value));
+
+    if (!objects.includes(null) && objects[0] !== objects[1]) return textDifference(objects, true);
+    if (objects[1]?.startsWith('encrypted')) {
+        return h('p.muted', `The change cannot be shown, because the value is ${objects[1].trim()}.`);
+    }
     const texts = [before, after].map(toText);
 
-    return texts.includes(null) ? binaryDifference(before, after) : textDifference(texts);
+    return texts.includes(null) ? binaryDifference(before, after) : textDifference(texts, false);
 }

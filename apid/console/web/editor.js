@@ -1,11 +1,12 @@
 /*
- * Shows one value as JSON, text or a hex dump, and edits it as JSON, text or hex digits. Switching
- * the format never changes the value, and an edit changes only the edited bytes.
+ * Shows one value as an object of Kubernetes, JSON, text or a hex dump, and edits it as JSON, text or
+ * hex digits. Switching the format never changes the value, and an edit changes only the edited bytes.
  */
 import * as bytes from './bytes.js';
 import {h, render} from './dom.js';
 import {size} from './format.js';
 import {HexDump} from './hex.js';
+import {objectText} from './objects.js';
 import {jsonView, textView} from './views.js';
 import {button, choice} from './widgets.js';
 
@@ -25,6 +26,11 @@ function viewOf(create, value) {
  * after maxChars + 1 characters, and a function that converts the edited text to the new value.
  */
 const FORMATS = {
+    Object: {
+        suits: (value) => objectText(value) !== null,
+        view: (value) => ({text: objectText(value) ?? ''}),
+        isReadOnly: true,
+    },
     JSON: {
         suits: (value) => bytes.isJson(bytes.toText(value)),
         view: (value) => viewOf(jsonView, value),
@@ -81,13 +87,22 @@ export class Editor {
         }
     }
 
+    /** Returns true if the editor holds exactly this value. Shows no validation error. */
+    holds(value) {
+        try {
+            return (this.#isDirty ? this.#view.apply(this.#field.value) : this.#value) === value;
+        } catch {
+            return false; /* The input is no value at all. */
+        }
+    }
+
     show(value, {format = this.#format, maxChars = CHARS_SHOWN} = {}) {
         const formats = Object.keys(FORMATS).filter((name) => FORMATS[name].suits(value));
 
         this.#value = value;
         this.#format = formats.includes(format) ? format : formats[0];
         this.#isDirty = false;
-        const {view, isDump = false} = FORMATS[this.#format];
+        const {view, isDump = false, isReadOnly = false} = FORMATS[this.#format];
         const {text, isIndented} = this.#view = view(value, maxChars);
         const isTruncated = text.length > maxChars;
 
@@ -95,7 +110,7 @@ export class Editor {
         this.#dump.element.hidden = !isDump;
         if (isDump) this.#dump.show(value);
         this.#field.value = text.slice(0, maxChars);
-        this.#field.readOnly = isTruncated;
+        this.#field.readOnly = isTruncated || isReadOnly;
         this.#field.rows =
             Math.max(ROWS.min, isTruncated ? ROWS.max : text.split('\n', ROWS.max).length);
         this.#field.setCustomValidity('');
@@ -103,7 +118,8 @@ export class Editor {
             choice('Show as', formats, this.#format, (name) => this.#switchTo(name)));
         render(this.#size, size(value.length));
         render(this.#note, isTruncated && ['Only the start of the value is shown.',
-            button('Show and edit all', () => this.show(value, {maxChars: Infinity}))],
+            button(isReadOnly ? 'Show all' : 'Show and edit all', () => this.show(value, {maxChars: Infinity}))],
+        isReadOnly && !isTruncated && 'Stored by Kubernetes. Fields without a known name show their number.',
         isIndented && !isTruncated && 'Indented for display. The value stays on one line.');
     }
 

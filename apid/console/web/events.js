@@ -25,6 +25,8 @@ const KINDS = {
     standby: 'Standby',
     slow: 'Slow period',
     history: 'Early compaction',
+    request: 'Request',
+    undo: 'Undo',
 };
 const TONES = {warning: 'warn', error: 'bad'};
 

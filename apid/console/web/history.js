@@ -8,12 +8,13 @@ import {difference} from './diff.js';
 import {h, render} from './dom.js';
 import {count, dateAndSecond, size} from './format.js';
 import {lineBytes} from './hex.js';
-import {lastDeletion, previous, timeOf} from './store.js';
+import {describe} from './objects.js';
+import {lastDeletion, previous, timesOf} from './store.js';
 import {badge, button, icon} from './widgets.js';
 
 const PAGE_ENTRIES = 8;
 
-function kindOf({isDeleted, number}) {
+export function kindOf({isDeleted, number}) {
     if (isDeleted) return badge('deleted', 'bad');
     return number === 1 ? badge('created', 'good') : badge('changed', 'accent');
 }
@@ -30,6 +31,9 @@ export class KeyHistory {
     #opened = new Map();
     /** Cached diff of each entry. Comparing large values on every redraw would be too slow. */
     #differences = new WeakMap();
+    #times = new Map();
+    /** The version that the user compares all others with, or null for each one's predecessor. */
+    #base = null;
 
     element = h('div.stack.tight', h('p.muted', 'Loading…'));
 
@@ -60,9 +64,8 @@ export class KeyHistory {
         while (entry && entries.push(entry) <= this.#limit) {
             entry = known.get(entry.revision) ?? await previous(entry, signal);
         }
-        await Promise.all(entries.filter(({timeS}) => timeS === undefined).map(async (each) => {
-            each.timeS = await timeOf(each.revision, signal);
-        }));
+        this.#times = await timesOf(entries.map(({revision}) => revision), signal, this.#times);
+        await describe([this.#base, ...entries].map((each) => each?.value), signal);
         this.#entries = entries;
         this.#draw();
     }
@@ -70,7 +73,17 @@ export class KeyHistory {
     #draw() {
         const shown = this.#entries.slice(0, this.#limit);
 
-        render(this.element, h('ol.history', shown.map((_, i) => this.#row(i))), this.#end());
+        render(this.element,
+            this.#base && h('div.bar',
+                h('p.grow', `Each version is compared with revision ${count(this.#base.revision)}.`),
+                button('Compare neighbors', () => this.#compareWith(null))),
+            h('ol.history', shown.map((_, i) => this.#row(i))), this.#end());
+    }
+
+    #compareWith(base) {
+        this.#base = base;
+        this.#differences = new WeakMap();
+        this.#draw();
     }
 
     #row(i) {
@@ -81,6 +94,7 @@ export class KeyHistory {
             this.#opened.set(entry.revision, !isOpen);
             this.#draw();
         };
+        const timeS = this.#times.get(entry.revision);
         const [verb, wanted] = i === 0 ? ['Undo', before] : ['Restore', entry];
 
         return h('li.stack.tight',
@@ -88,11 +102,13 @@ export class KeyHistory {
                 button([icon(isOpen ? 'open' : 'closed'), name], toggle,
                     {class: 'quiet', 'aria-expanded': isOpen}),
                 kindOf(entry),
-                h('span.muted', entry.timeS ? dateAndSecond(entry.timeS) : 'time unknown'),
+                h('span.muted', timeS ? dateAndSecond(timeS) : 'time unknown'),
                 h('span.muted.grow', !entry.isDeleted && size(entry.value.length)),
+                !entry.isDeleted && this.#entries.length > 2 && button('Compare', () => this.#compareWith(entry),
+                    {class: 'quiet', 'aria-label': `Compare with ${name}`}),
                 wanted && !wanted.isDeleted &&
                     button(verb, () => this.#restore(wanted), {'aria-label': `${verb} ${name}`})),
-            isOpen && this.#differenceOf(entry, before));
+            isOpen && this.#differenceOf(entry, this.#base ?? before));
     }
 
     #differenceOf(entry, before) {

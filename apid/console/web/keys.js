@@ -2,16 +2,19 @@
  * The Keys screen: the key tree, the selected key, and the watch that keeps both up to date.
  *
  * Watch events only mark views as stale, and a rate-limited loop reloads them. A burst of writes
- * therefore causes no burst of reads, and a broken watch needs no resume revision.
+ * therefore causes no burst of reads.
  */
 import {access} from './access.js';
 import {isAbort, isRemote, pause} from './api.js';
 import {fromText, fromUrl, parseKey, showKey, toUrl} from './bytes.js';
-import {Detail} from './detail.js';
+import {Detail, pathOf} from './detail.js';
 import {h, render} from './dom.js';
-import {changes, create, foldersOf} from './store.js';
+import {count, dateAndSecond, plural} from './format.js';
+import {askToRevert} from './previews.js';
+import {create, foldersOf} from './store.js';
 import {Tree} from './tree.js';
-import {badge, button, choice, confirmDialog, field, heading, icon} from './widgets.js';
+import {Watch} from './watch.js';
+import {badge, button, card, choice, confirmDialog, field, heading, icon} from './widgets.js';
 
 const TYPING_MS = 150;
 const RETRY_MS = 1000;
@@ -23,6 +26,9 @@ const BACKOFF_MAX_MS = 10000;
 
 const goTo = (key) => location.assign(`#keys:${toUrl(key)}`);
 
+/** What the user has chosen, for when they come back to the screen. */
+const chosen = {text: '', scope: 'Current'};
+
 class Keys {
     #signal;
     #tree;
@@ -31,20 +37,22 @@ class Keys {
     #watchController = null;
     /** The views (tree, detail) that must be reloaded. */
     #stale = new Set();
-    #scope = 'Current';
     #typing = null;
-    #filter = h('input', {type: 'search', 'aria-label': 'Filter', placeholder: 'Filter all keys'});
+    #filter = h('input', {type: 'search', 'aria-label': 'Filter', placeholder: 'Filter all keys',
+        value: chosen.text});
     #isLive = h('input', {type: 'checkbox', checked: true});
     #outage = h('span');
+    #feedLink = h('a.button', 'Changes in this folder');
     #scopes = h('div.grow');
     #pane = h('div.pane.stack');
+    #idle = h('div.stack');
 
     constructor(element, signal) {
         this.#signal = signal;
-        this.#tree = new Tree(signal, goTo);
+        this.#tree = new Tree(signal, goTo, (revisions) => this.#drawIdle(revisions));
         this.#filter.oninput = () => {
             clearTimeout(this.#typing);
-            this.#typing = setTimeout(() => this.#find(this.#scope), TYPING_MS);
+            this.#typing = setTimeout(() => this.#find(chosen.scope), TYPING_MS);
         };
         this.#isLive.onchange = () => this.#watch();
         document.addEventListener('visibilitychange', () => this.#watch(), {signal});
@@ -53,14 +61,15 @@ class Keys {
             this.#watch();
         }, {signal});
         element.append(
-            heading('Keys', 'Browse and edit keys and their history.', this.#outage,
+            heading('Keys', 'Browse and edit keys and their history.', this.#outage, this.#feedLink,
                 button([icon('plus'), 'New key'], () => this.#askToCreate(), {class: 'primary'})),
             h('div.browser',
                 h('div.card.names', this.#filter,
                     h('div.bar', this.#scopes, h('label.check', this.#isLive, 'Watch')),
                     this.#tree.element),
                 this.#pane));
-        this.#find(this.#scope);
+        this.#drawIdle([]);
+        this.#find(chosen.scope);
         this.#watch();
         this.#refresh();
     }
@@ -72,10 +81,11 @@ class Keys {
         const signal = AbortSignal.any([this.#signal, this.#detailController.signal]);
 
         this.#tree.reveal(key);
+        this.#feedLink.href = `#changes:${toUrl(foldersOf(key).at(-1) ?? '')}`;
+        this.#feedLink.hidden = !key;
         this.#detail = key ? new Detail(key, signal, () => this.#invalidateAll()) : null;
         if (!key) {
-            this.#pane.replaceChildren(h('div.card.empty.muted', icon('key'),
-                'Select a key to see its value and its history.'));
+            this.#pane.replaceChildren(this.#idle);
             return;
         }
         this.#pane.replaceChildren(
@@ -85,8 +95,22 @@ class Keys {
         this.#detail.load();
     }
 
+    /** Draws what is shown while no key is selected. revisions are those that deleted keys. */
+    #drawIdle(revisions) {
+        const rowOf = ({revision, total, prefix, timeS}) => h('li.bar',
+            h('div.grow',
+                h('p', total > 1 ? [`${plural(total, 'key')} `, prefix && 'below '] : null, h('span.mono', pathOf(prefix))),
+                h('p.muted', `revision ${count(revision)} · ${timeS ? dateAndSecond(timeS) : 'time unknown'}`)),
+            button('Bring back', () => askToRevert({prefix, target: revision - 1, isUndo: true}, this.#signal),
+                {'aria-label': `Bring back the keys of revision ${count(revision)}`}));
+
+        render(this.#idle, revisions.length > 0
+            ? card('Latest deletions', null, h('ol.history', revisions.map(rowOf)))
+            : h('div.card.empty.muted', icon('key'), 'Select a key to see its value and its history.'));
+    }
+
     #find(scope) {
-        this.#scope = scope;
+        Object.assign(chosen, {scope, text: this.#filter.value});
         render(this.#scopes,
             choice('Which keys', ['Current', 'Deleted'], scope, (other) => this.#find(other)));
         return this.#tree.find({text: this.#filter.value, isDeleted: scope === 'Deleted'});
@@ -111,14 +135,15 @@ class Keys {
         this.#watchController?.abort();
         this.#watchController = new AbortController();
         const signal = AbortSignal.any([this.#signal, this.#watchController.signal]);
+        const watch = new Watch();
 
         render(this.#outage);
         while (this.#isLive.checked && !document.hidden && !signal.aborted) {
             try {
-                for await (const batch of changes(signal)) {
+                for await (const {changes} of watch.batches(signal)) {
                     render(this.#outage);
-                    if (batch.length === 0) this.#invalidateAll();
-                    batch.forEach((change) => this.#onChange(change));
+                    if (changes.length === 0) this.#invalidateAll();
+                    changes.forEach((change) => this.#onChange(change));
                 }
                 return; /* No key is readable. A change of permissions restarts the watch. */
             } catch (error) {

@@ -9,16 +9,20 @@ import {filterFor, toUrl} from './bytes.js';
 import {pathOf} from './detail.js';
 import {h, render} from './dom.js';
 import {count, duration, leaseName, parseLease, plural} from './format.js';
-import {getLease, listLeases, revokeLease, searchLeases} from './store.js';
+import {monitor} from './monitor.js';
+import {getLease, holderOf, listLeases, lockOf, revokeLease, searchLeases} from './store.js';
 import {badge, button, card, choice, confirmDialog, heading, notice, pager, pageStart, table, tile,
     toast} from './widgets.js';
 
 const PAGE_LEASES = 25;
 const PAGE_KEYS = 100;
 const KEYS_PER_ROW = 3;
+const LOCKS_PER_LEASE = 10;
 const TYPING_MS = 150;
 const TICK_MS = 1000;
 const RELOAD_MS = 3000;
+/** After a search, wait this many times its duration, to limit the load on the node. */
+const SEARCH_BACKOFF_FACTOR = 10;
 const STALE_MS = 7000;
 const KEYS_RETRY_MS = 15000;
 /** A browser has six connections to a node, and the health check must not wait for one. */
@@ -28,12 +32,40 @@ const PARALLEL_CALLS = 2;
 const dueAfter = (items) => performance.now() + RELOAD_MS + items;
 const isDue = (dueMs) => performance.now() >= dueMs;
 
+/** What the user has chosen in the list, for when they come back to it. */
+const chosen = {text: '', order: 'By ID', start: 0};
+
+/** The recent results of holderOf(), by lock. The waiters of a lock share one request. */
+const holders = new Map();
+
+/** Returns true if a lease's key holds a lock, false if it waits for one, and otherwise undefined. */
+async function holdsLock(key, lease, signal) {
+    const lock = lockOf(key, lease);
+
+    for (const [name, {dueMs}] of holders) {
+        if (isDue(dueMs)) holders.delete(name);
+    }
+    try {
+        if (lock !== null && !holders.has(lock)) {
+            const {holder, total} = await holderOf(lock, signal);
+
+            holders.set(lock, {holder, dueMs: performance.now() + TICK_MS + total});
+        }
+    } catch (error) {
+        if (!error.isDenied) throw error;
+        holders.set(lock, {dueMs: Infinity}); /* A denied request would fill the audit log. */
+    }
+    return holders.get(lock)?.holder && holders.get(lock).holder === key;
+}
+
 class Lease {
     /** The granted TTL in seconds. */
     granted = NaN;
     /** The first keys in key order, or null if they are not loaded. */
     keys = null;
     keyCount = NaN;
+    /** Maps the first keys to the result of holdsLock(). */
+    locks = new Map();
     /** The reason why the keys could not be loaded, or null. */
     keysError = null;
     isGone = false;
@@ -64,10 +96,14 @@ class Lease {
         try {
             const found = await getLease(this.id, signal, {withKeys: true});
             const keys = found?.keys.sort() ?? [];
+            const locks = new Map();
 
+            for (const key of keys.filter((each) => lockOf(each, this.id)).slice(0, LOCKS_PER_LEASE)) {
+                locks.set(key, await holdsLock(key, this.id, signal));
+            }
             this.#setTime(found);
             Object.assign(this,
-                {keys: keys.slice(0, this.#keysMax), keyCount: keys.length, keysError: null});
+                {keys: keys.slice(0, this.#keysMax), keyCount: keys.length, keysError: null, locks});
             this.#keysDueMs = dueAfter(keys.length);
         } catch (error) {
             if (!isRemote(error)) throw error;
@@ -112,14 +148,17 @@ class Lease {
     }
 }
 
-const keyLink = (key) => h('a.mono', {href: `#keys:${toUrl(key)}`}, pathOf(key));
+const keyLink = ({locks}) => (key) => [
+    h('a.mono', {href: `#keys:${toUrl(key)}`}, pathOf(key)),
+    locks.get(key) !== undefined && [' ', locks.get(key) ? badge('holds the lock', 'good') : badge('waiting')],
+];
 const keyList = (keys, show, rest) =>
     h('ul.lease-keys', keys.map((key) => h('li', show(key))), rest && h('li', rest));
 
 /** Creates a search field that calls onchange(text) when the user pauses. */
-function filterField(label, onchange) {
+function filterField(label, onchange, value = '') {
     const input = h('input', {type: 'search', 'aria-label': label, placeholder: label,
-        spellcheck: 'false', autocapitalize: 'off'});
+        spellcheck: 'false', autocapitalize: 'off', value});
     let typing;
 
     input.oninput = () => {
@@ -163,13 +202,12 @@ class LeaseList {
     #all = null;
     #listDueMs = 0;
     #matches = [];
-    #start = 0;
     #shown = [];
-    #order = 'By ID';
-    #text = '';
     /** The IDs of the leases that have a key that matches the filter. */
     #foundByKey = new Set();
     #search = null;
+    #searchDueMs = 0;
+    #searchedText = '';
     #orders = h('div');
     #status = h('p.muted', {role: 'status'});
     #body = h('div.stack.tight.leases');
@@ -182,7 +220,7 @@ class LeaseList {
             heading('Leases', 'When a lease expires or is revoked, its keys are deleted.',
                 this.#orders),
             this.failure,
-            h('section.card', filterField('Filter by lease ID or key', (text) => this.#find(text)),
+            h('section.card', filterField('Filter by lease ID or key', (text) => this.#find(text), chosen.text),
                 this.#status, this.#body));
         this.#reload = keepCurrent(this, signal);
         this.draw();
@@ -190,10 +228,13 @@ class LeaseList {
 
     async load() {
         if (isDue(this.#listDueMs)) {
-            this.#all = (await listLeases(this.#signal)).map((id) => ({id, name: leaseName(id)}));
-            this.#listDueMs = dueAfter(this.#all.length);
+            const ids = await listLeases(this.#signal);
+
+            this.#all = ids.map((id) => ({id, name: leaseName(id)}));
+            this.#listDueMs = dueAfter(ids.length);
             this.#select();
         }
+        if (chosen.text && !this.#search && isDue(this.#searchDueMs)) this.#searchKeys();
         const waiting = [...this.#shown];
 
         await Promise.all(Array.from({length: PARALLEL_CALLS}, async () => {
@@ -214,26 +255,38 @@ class LeaseList {
         this.#select();
     }
 
-    async #find(text) {
+    #find(text) {
+        Object.assign(chosen, {text: text.trim(), start: 0});
+        this.#foundByKey = new Set();
+        this.#listDueMs = 0;
+        this.#select();
+        this.#reload();
+        return this.#searchKeys();
+    }
+
+    /** Finds the leases of the matching keys. It is repeated, because a lock moves to other leases. */
+    async #searchKeys() {
         this.#search?.abort();
         const search = this.#search = new AbortController();
-        const found = this.#foundByKey = new Set();
+        const signal = AbortSignal.any([this.#signal, search.signal]);
+        const startMs = performance.now();
+        const found = new Set();
 
-        this.#text = text.trim();
-        this.#start = 0;
-        this.#select();
         try {
-            const signal = AbortSignal.any([this.#signal, search.signal]);
+            for await (const ids of chosen.text ? searchLeases(chosen.text, signal) : []) {
+                const known = this.#foundByKey.size;
 
-            for await (const ids of this.#text ? searchLeases(this.#text, signal) : []) {
-                const known = found.size;
-
-                ids.forEach((id) => found.add(id));
-                if (found.size > known) this.#select();
+                ids.forEach((id) => [found, this.#foundByKey].forEach((set) => set.add(id)));
+                if (this.#foundByKey.size > known) this.#select();
             }
+            this.#foundByKey = found;
+            this.#searchedText = chosen.text;
+            this.#select();
         } catch (error) {
-            if (!isAbort(error)) throw error;
+            /* load() reports a node that does not respond. */
+            if (!isAbort(error) && !isRemote(error)) throw error;
         } finally {
+            this.#searchDueMs = dueAfter(SEARCH_BACKOFF_FACTOR * (performance.now() - startMs));
             if (this.#search === search) this.#search = null;
             this.draw();
         }
@@ -241,20 +294,20 @@ class LeaseList {
 
     /** Applies the filter and the order. */
     #select() {
-        const text = this.#text.toLowerCase();
+        const text = chosen.text.toLowerCase();
         const exact = [text, parseLease(text)];
 
         this.#matches = (this.#all ?? []).filter(({id, name}) =>
             name.includes(text) || exact.includes(id) || this.#foundByKey.has(id));
-        if (this.#order === 'By ID') this.#matches.sort((a, b) => a.name < b.name ? -1 : 1);
-        this.#turnTo(this.#start);
+        if (chosen.order === 'By ID') this.#matches.sort((a, b) => a.name < b.name ? -1 : 1);
+        this.#turnTo(chosen.start);
     }
 
     #turnTo(start) {
         const known = new Map(this.#shown.map((lease) => [lease.id, lease]));
 
-        this.#start = pageStart(start, PAGE_LEASES, this.#matches.length);
-        this.#shown = this.#matches.slice(this.#start, this.#start + PAGE_LEASES)
+        if (this.#all) chosen.start = pageStart(start, PAGE_LEASES, this.#matches.length);
+        this.#shown = this.#matches.slice(chosen.start, chosen.start + PAGE_LEASES)
             .map(({id}) => known.get(id) ?? new Lease(id, KEYS_PER_ROW));
         this.draw();
         if (this.#shown.some(({id}) => !known.has(id))) this.#reload();
@@ -262,17 +315,19 @@ class LeaseList {
 
     #summary() {
         if (!this.#all) return this.failure.hasChildNodes() ? 'No leases are loaded.' : 'Loading…';
-        const total = plural(this.#all.length, 'lease');
+        const isPartial = monitor.node?.isRoot === false;
+        const total = plural(this.#all.length, 'lease') + (isPartial ? ' that you may see' : '');
+        const none = isPartial ? 'You may see no lease. Other users may have some.' : 'There are no leases.';
 
-        if (!this.#text) return this.#all.length > 0 ? total : 'There are no leases.';
+        if (!chosen.text) return this.#all.length > 0 ? total : none;
         return `Found ${count(this.#matches.length)} of ${total}.` +
-            (this.#search ? ' Still searching the key names…' : '');
+            (this.#searchedText !== chosen.text ? ' Still searching the key names…' : '');
     }
 
     #row(lease) {
         const {name, keys, keyCount, keysError} = lease;
         const href = `#leases:${name}`;
-        const attached = keyCount > 0 && keyList(keys, keyLink,
+        const attached = keyCount > 0 && keyList(keys, keyLink(lease),
             keyCount > keys.length && h('a', {href}, `all ${plural(keyCount, 'key')}`));
 
         return [
@@ -287,11 +342,11 @@ class LeaseList {
     }
 
     draw() {
-        const page = {start: this.#start, perPage: PAGE_LEASES, total: this.#matches.length};
+        const page = {start: chosen.start, perPage: PAGE_LEASES, total: this.#matches.length};
 
-        render(this.#orders, choice('Order', ['By ID', 'By expiry'], this.#order, (order) => {
-            this.#order = order;
-            this.#start = 0;
+        render(this.#orders, choice('Order', ['By ID', 'By expiry'], chosen.order, (order) => {
+            chosen.order = order;
+            chosen.start = 0;
             this.#select();
         }));
         render(this.#status, this.#summary());
@@ -350,7 +405,7 @@ class LeaseDetail {
 
         render(this.#keys,
             h('p.muted', {role: 'status'}, `${plural(matches.length, 'key')} found`),
-            keyList(matches.slice(start, start + PAGE_KEYS), keyLink),
+            keyList(matches.slice(start, start + PAGE_KEYS), keyLink(this.#lease)),
             pager('keys', {start, perPage: PAGE_KEYS, total: matches.length}, (next) => {
                 this.#start = next;
                 this.draw();

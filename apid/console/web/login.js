@@ -29,9 +29,13 @@ export function askToLogIn({isRequired}) {
         verb: 'Log in',
         isRequired,
         async act() {
-            const user = name.value;
+            const logIn = async (user) => session.begin(user, await authenticate(user, password.value));
 
-            session.begin(user, await authenticate(user, password.value));
+            /* Keyboards add spaces, but another client may have created a name that has them. */
+            await logIn(name.value).catch((error) => {
+                if (name.value === name.value.trim()) throw error;
+                return logIn(name.value.trim());
+            });
         },
     });
     if (hasExpired) password.focus();

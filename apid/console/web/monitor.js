@@ -123,7 +123,7 @@ class Monitor extends EventTarget {
 
     async #poll() {
         const urls = this.#loadingUrls ??= this.#loadClientUrls();
-        const [metrics, {node, health, members = []}, version] = await Promise.all([
+        const [metrics, {node, health, members = [], options}, version] = await Promise.all([
             getText('/metrics', LIMITS).then((text) => new Scrape(text, Date.now())),
             call('admin/status', {}, LIMITS),
             getText('/version', LIMITS).then(JSON.parse),
@@ -136,6 +136,8 @@ class Monitor extends EventTarget {
             state: node.state,
             leader: node.leader,
             term: node.term,
+            /* The node lists its options only for a user with full access. */
+            isRoot: options !== undefined,
             difference: node.standby?.difference,
             health: healthOf(health),
             members: members.map((member) => memberOf(member, this.#clientUrls)),

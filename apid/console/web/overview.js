@@ -6,7 +6,7 @@ import {h, render} from './dom.js';
 import {brief, clock, count, latency, plural} from './format.js';
 import {monitor, nameOf} from './monitor.js';
 import {linear, logarithmic, plot, fractionAt} from './plot.js';
-import {eventsOf, PERIOD_MS, seriesOf} from './timeline.js';
+import {electionsOf, eventsOf, PERIOD_MS, seriesOf} from './timeline.js';
 import {badge, card, choice, heading, notice, tile} from './widgets.js';
 
 const SPANS_MS = {'5 min': 300000, '15 min': 900000, '60 min': 3600000};
@@ -14,6 +14,8 @@ const EVENTS_SHOWN = 20;
 /** The time that the members get to deliver their samples, after the end of a period. */
 const DELIVERY_MS = 1000;
 const ALL = 'All members';
+/** What the user has chosen, for when they come back to the screen. */
+const chosen = {member: ALL, span: null};
 const TONES = ['accent', 'good', 'tail', 'warn', 'sky', 'bad', 'gray'];
 
 const RATES = {scale: linear, tick: brief, format: count};
@@ -52,24 +54,34 @@ const plotsOf = (members) => members.length === 1
     ? PLOTS.map((kind) => ({...kind, lines: kind.lines.map((line) => ({...members[0], ...line}))}))
     : CLUSTER_PLOTS.map(({field, ...kind}) => ({...kind, lines: members.map((one) => ({...one, field}))}));
 
-const markOf = ({timeMs, name, worker, downtime, text}) => worker
+const markOf = ({timeMs, name, worker, downtime, text, times}) => worker
     ? {timeMs, tone: 'bad', label: `${name}: ${worker} restarted · down ${latency(downtime)}`}
-    : {timeMs, tone: 'warn', label: `${name} ${text}`};
+    : {timeMs, tone: 'warn', label: `${name} ${text}${times > 1 ? ` ${count(times)} times` : ''}`};
 
 const failuresIn = (samples) => samples.reduce((sum, {raw}) => sum + (raw.failed ?? 0), 0);
 
+/** A successor has the name of the member that it has replaced, so the end of the id is added. */
+function formerName(id, history) {
+    const name = history.findLast((event) => event.member === id && event.member_name)?.member_name;
+
+    return name ? `former node ${name} (id …${id.slice(-4)})` : `former node ${id.length > 6 ? '…' : ''}${id.slice(-6)}`;
+}
+
 /** Returns the current members, and the former ones that have samples in the time range. */
-function membersOf(series, fromMs, toMs) {
+function membersOf(series, history, fromMs, toMs) {
     const current = new Map(monitor.node.members.map((member) => [member.id, member]));
 
     return [...new Set([...current.keys(), ...series.keys()])].map((id, i) => {
         const samples = (series.get(id) ?? []).filter(({timeMs}) => timeMs >= fromMs && timeMs <= toMs);
         const last = samples.findLast(({timeMs}) => timeMs > toMs - 2 * PERIOD_MS);
-        const name = `node ${nameOf(id)}`;
+        const name = current.has(id) ? `node ${nameOf(id)}` : formerName(id, history);
 
-        return {name, tone: TONES[i % TONES.length], status: current.get(id), samples, last};
+        return {id, name, tone: TONES[i % TONES.length], status: current.get(id), samples, last};
     }).filter(({status, samples}) => status || samples.length > 0);
 }
+
+/** The latest samples are up to 20 seconds old, so they may be from before an outage. */
+const isOutage = () => !monitor.isCurrent || monitor.node.health.state === 'unavailable';
 
 const isMissing = ({status, last}) => status && !last;
 
@@ -85,9 +97,9 @@ function impactOf({worker, samples}) {
 
     /* apid records no metrics while it is down, so the numbers would understate the impact. */
     if (worker === 'apid') return 'Open connections were reset. New connections were queued.';
-    if (slowest === 0) return 'No reads or writes completed during the restart.';
+    if (slowest === 0 && failures === 0) return 'No reads or writes completed during the restart.';
     return `${failures ? plural(failures, 'request') : 'No requests'} failed during the restart. ` +
-        `The slowest took at most ${latency(slowest)}.`;
+        `The slowest ${failures ? 'of the others ' : ''}took at most ${latency(slowest)}.`;
 }
 
 function eventList(events) {
@@ -104,6 +116,14 @@ function eventList(events) {
 }
 
 function summaryTiles(members, span) {
+    const failures = failuresIn(members.flatMap(({samples}) => samples));
+
+    if (isOutage()) {
+        const why = monitor.isCurrent ? 'the cluster is unavailable' : 'this node is not responding';
+
+        return [...['Writes per second', 'Reads per second', 'Current write p99'].map((name) => tile(name, '–', why)),
+            tile('Failed requests', `≥ ${count(failures)}`, `recorded in the last ${span}`)];
+    }
     const latest = members.flatMap(({last}) => last ?? []);
     const missing = members.filter(isMissing).length;
     const scope = members.length === 1
@@ -118,16 +138,15 @@ function summaryTiles(members, span) {
         tile('Reads per second', total(sum('reads')), scope),
         tile('Current write p99', latency(slowest?.last.write99),
             slowest ? `highest on ${slowest.name}` : 'no writes recorded'),
-        tile('Failed requests', total(failuresIn(members.flatMap(({samples}) => samples))),
-            `recorded in the last ${span}`),
+        tile('Failed requests', total(failures), `recorded in the last ${span}`),
     ];
 }
 
 export function openOverview(element, signal) {
     const [choices, notices, tiles, list] = [h('div.bar'), h('div.stack.tight'), h('dl.tiles'), h('div')];
     const panels = h('div.pairs', {onpointermove: point, onpointerleave: point});
-    const chosen = {member: ALL, span: null};
     let series = new Map();
+    let history = [];
     /* The node's time, because the browser's clock may differ from that of the samples. */
     let toMs = 0;
     let failure = null;
@@ -145,7 +164,7 @@ export function openOverview(element, signal) {
 
     function drawPlots(plots, view) {
         const legendOf = ({lines, format}) => h('div.legend', lines.map(({name, field, tone, samples, last}) => {
-            const sample = view.cursorMs ? samples.find(({timeMs}) => timeMs === view.cursorMs) : last;
+            const sample = view.cursorMs ? samples.find(({timeMs}) => timeMs === view.cursorMs) : !isOutage() && last;
 
             return h('span', {class: tone}, `${name}: `, h('b', format(sample?.[field])));
         }));
@@ -164,13 +183,14 @@ export function openOverview(element, signal) {
         const ageMs = toMs - Math.min(...[...series.values()].map(([oldest]) => oldest.timeMs));
         const span = chosen.span ?? Object.keys(SPANS_MS).find((name) => SPANS_MS[name] >= ageMs);
         const fromMs = toMs - SPANS_MS[span];
-        const all = membersOf(series, fromMs, toMs);
+        const all = membersOf(series, history, fromMs, toMs);
         const names = all.map(({name}) => name);
 
         if (!names.includes(chosen.member)) chosen.member = ALL;
         const members = all.filter(({name}) => [ALL, name].includes(chosen.member));
         const events = members
-            .flatMap(({name, samples}) => eventsOf(samples).map((event) => ({name, ...event})))
+            .flatMap(({id, name, samples}) =>
+                eventsOf(samples, electionsOf(history, id)).map((event) => ({name, ...event})))
             .filter(({timeMs}) => timeMs >= fromMs).sort((a, b) => a.timeMs - b.timeMs);
         const cursorMs = pointer > 0 &&
             Math.floor((fromMs + pointer * (toMs - fromMs)) / PERIOD_MS) * PERIOD_MS;
@@ -191,6 +211,7 @@ export function openOverview(element, signal) {
         try {
             const response = await call('admin/timeline', {}, {signal});
 
+            ({events: history = []} = await call('admin/events', {kinds: ['election', 'membership']}, {signal}));
             [series, toMs, failure] = [seriesOf(response), Number(response.now_ms), null];
         } catch (error) {
             if (!isRemote(error)) throw error;

@@ -18,14 +18,16 @@ const SHORT_PAGE_KEYS = 250;
 const LONG_PAGE_KEYS = 5000;
 const TXN_OPERATIONS = 100;
 const DELETIONS_MAX = 1000;
+const REVISIONS_SHOWN = 20;
+const SPANS_PER_CALL = 100;
 /** Lists of leases and of their keys come in one response, which may have many megabytes. */
 const LIST_DEADLINE_MS = 120000;
 
 /** Converts a range of access.js to the fields of a request. */
-const keysOf = ({key, end}) =>
+export const keysOf = ({key, end}) =>
     end === key + MIN_KEY ? {key: btoa(key)} : {key: btoa(key), range_end: btoa(end)};
 
-const versionOf = (kv) => kv ? {
+export const versionOf = (kv) => kv ? {
     key: atob(kv.key),
     value: atob(kv.value ?? ''),
     revision: Number(kv.mod_revision),
@@ -34,9 +36,12 @@ const versionOf = (kv) => kv ? {
     lease: kv.lease,
 } : null;
 
-const changeOf = ({type, kv}) => type === 'DELETE'
-    ? {key: atob(kv.key), revision: Number(kv.mod_revision), isDeleted: true}
-    : versionOf(kv);
+/** Converts an event of a watch. previous is the old value, if the event has it. */
+export const changeOf = ({type, kv, prev_kv: old}) => ({
+    ...type === 'DELETE'
+        ? {key: atob(kv.key), revision: Number(kv.mod_revision), isDeleted: true} : versionOf(kv),
+    previous: old && atob(old.value ?? ''),
+});
 
 const range = (request, signal) => call('kv/range', {serializable: true, ...request}, {signal});
 
@@ -127,50 +132,58 @@ export async function search(text, limit, signal) {
 
 /* ---- watches and history ---- */
 
-/**
- * Yields batches of changes to any readable key. An empty batch confirms that a watch has started.
- * Returns immediately if no key is readable.
- */
-export async function* changes(signal) {
-    const requests = (await access.readable())
-        .map((part) => ({create_request: {...keysOf(part), fragment: true}}));
+/** Returns the revision that this node has reached. */
+export const currentRevision = async (signal) =>
+    Number((await call('maintenance/status', {}, {signal})).header.revision);
 
-    if (requests.length === 0) return;
+/**
+ * Yields the changes in the history that a watch selects, oldest first. The server responds to the
+ * progress request once the watch has caught up, which marks the end of history. If its start is
+ * compacted, throws an error with that compactRevision.
+ */
+export async function* replay(watch, signal) {
+    const requests = [{create_request: {...watch, fragment: true}}, {progress_request: {}}];
+
     for await (const response of stream('watch', requests, signal)) {
-        if (response.canceled) {
-            throw new ServerError(response.cancel_reason ?? 'the watch fell behind');
+        if (response.compact_revision) {
+            throw Object.assign(new ServerError('required revision has been compacted'),
+                {compactRevision: Number(response.compact_revision)});
         }
-        yield (response.events ?? []).map(changeOf);
+        if (response.canceled) throw new ServerError(response.cancel_reason);
+        if (!response.created && !response.events) return;
+        yield* (response.events ?? []).map(changeOf);
     }
 }
 
-/**
- * Yields the uncompacted deletions in a range, oldest first. The server responds to the progress
- * request once the watch has caught up, which marks the end of history.
- */
+/** Yields the uncompacted deletions in a range, oldest first. */
 async function* deletions(keys, signal) {
     for (let from = 1; ;) {
-        const watch = {...keys, start_revision: from, filters: ['NOPUT'], fragment: true};
-        const requests = [{create_request: watch}, {progress_request: {}}];
-
-        for await (const response of stream('watch', requests, signal)) {
-            if (response.compact_revision) {
-                from = Number(response.compact_revision) + 1;
-                break;
-            }
-            if (response.canceled) throw new ServerError(response.cancel_reason);
-            if (!response.created && !response.events) return;
-            yield* (response.events ?? []).map(changeOf);
+        try {
+            return yield* replay({...keys, start_revision: from, filters: ['NOPUT']}, signal);
+        } catch (error) {
+            if (!error.compactRevision) throw error;
+            from = error.compactRevision + 1;
         }
     }
+}
+
+/** Adds a deletion to the summary of its revision, {revision, total, prefix}. */
+function summarize(revisions, {key, revision}) {
+    const summary = revisions.get(revision) ?? {revision, total: 0, prefix: key};
+
+    while (!key.startsWith(summary.prefix)) summary.prefix = summary.prefix.slice(0, -1);
+    summary.total++;
+    revisions.set(revision, summary);
+    if (revisions.size > DELETIONS_MAX) revisions.delete(revisions.keys().next().value);
 }
 
 /** Returns the latest deletions of the matching keys in a range, one per key. */
-async function latestDeletions(part, matches, signal) {
+async function latestDeletions(part, matches, revisions, signal) {
     const latest = new Map();
 
     for await (const deletion of deletions(keysOf(part), signal)) {
         if (!matches(deletion.key)) continue;
+        summarize(revisions, deletion);
         latest.delete(deletion.key);
         latest.set(deletion.key, deletion);
         if (latest.size > DELETIONS_MAX) latest.delete(latest.keys().next().value);
@@ -178,17 +191,22 @@ async function latestDeletions(part, matches, signal) {
     return [...latest.values()];
 }
 
-/** Like search(), but finds deleted keys that were not recreated, most recently deleted first. */
+/**
+ * Like search(), but finds deleted keys that were not recreated, most recently deleted first. Also
+ * returns their total, which is a lower bound if isCapped, and the newest revisions that deleted
+ * matching keys, as {revision, total, prefix, timeS}.
+ */
 export async function searchDeleted(text, limit, signal) {
     const matches = filterFor(text);
+    const summaries = new Map();
     const found = [];
     let latest = [];
 
     for (const part of await access.readable()) {
-        latest = latest.concat(await latestDeletions(part, matches, signal))
+        latest = latest.concat(await latestDeletions(part, matches, summaries, signal))
             .sort((a, b) => a.revision - b.revision).slice(-DELETIONS_MAX);
     }
-    for (const rest = latest.toReversed(); rest.length > 0 && found.length <= limit;) {
+    for (const rest = latest.toReversed(); rest.length > 0;) {
         const batch = rest.splice(0, TXN_OPERATIONS);
         const success = batch.map(({key}) =>
             ({request_range: {key: btoa(key), count_only: true, serializable: true}}));
@@ -196,9 +214,17 @@ export async function searchDeleted(text, limit, signal) {
 
         found.push(...batch.filter((_, i) => !responses[i].response_range.count));
     }
+    const revisions = [...new Set(found.map(({revision}) => revision))].slice(0, REVISIONS_SHOWN)
+        .flatMap((revision) => summaries.get(revision) ?? []);
+    const times = await timesOf(revisions.map(({revision}) => revision), signal);
+    const isCapped = latest.length === DELETIONS_MAX;
+
     return {
         entries: found.slice(0, limit),
-        hasMore: found.length > limit || latest.length === DELETIONS_MAX,
+        hasMore: found.length > limit || isCapped,
+        total: found.length,
+        isCapped,
+        revisions: revisions.map((each) => ({...each, timeS: times.get(each.revision)})),
     };
 }
 
@@ -231,11 +257,23 @@ export async function lastVersion(key, signal) {
     return deletion && previous(deletion, signal);
 }
 
-/** Returns the Unix time in seconds at which a revision was written, or null if it is unknown. */
-export async function timeOf(revision, signal) {
-    const {spans: [span] = []} = await call('admin/times', {revision, limit: 1}, {signal});
+/**
+ * Returns a Map from each revision to the Unix time in seconds at which it was written, or to null
+ * if that is unknown. Reuses the times in known.
+ */
+export async function timesOf(revisions, signal, known = new Map()) {
+    const times = new Map();
+    let spans = [];
 
-    return Number(span?.first_revision) <= revision ? Number(span.time_s) : null;
+    for (const revision of [...new Set(revisions)].sort((a, b) => a - b)) {
+        if (!known.get(revision) && !(revision <= Number(spans.at(-1)?.last_revision))) {
+            ({spans = []} = await call('admin/times', {revision, limit: SPANS_PER_CALL}, {signal}));
+        }
+        const span = spans.find((each) => each.first_revision <= revision && revision <= each.last_revision);
+
+        times.set(revision, known.get(revision) || (span ? Number(span.time_s) : null));
+    }
+    return times;
 }
 
 /* ---- writes ---- */
@@ -312,6 +350,21 @@ export async function* searchLeases(text, signal) {
     for await (const batch of matching(text, signal)) {
         yield batch.map(({lease}) => lease).filter(Boolean);
     }
+}
+
+/** Returns the prefix of a lock or an election if the key has the name of a lease's place in it. */
+export function lockOf(key, lease) {
+    const name = BigInt(lease).toString(16);
+
+    return key.endsWith(`/${name}`) ? key.slice(0, -name.length) : null;
+}
+
+/** Returns the oldest key of a lock, which holds it, and the number of all its keys. */
+export async function holderOf(lock, signal) {
+    const {kvs, count = 0} = await range({...keysOf({key: lock, end: prefixEnd(lock)}), keys_only: true,
+        limit: 1, sort_target: 'CREATE', sort_order: 'ASCEND'}, signal);
+
+    return {holder: versionOf(kvs?.[0])?.key, total: Number(count)};
 }
 
 export const revokeLease = (id) => call('lease/revoke', {ID: id});

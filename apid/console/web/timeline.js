@@ -29,8 +29,19 @@ function sampleOf(raw) {
 export const seriesOf = ({samples = []}) =>
     Map.groupBy(samples.map(sampleOf).sort((a, b) => a.timeMs - b.timeMs), ({raw}) => raw.member);
 
-/** Returns {timeMs, worker, downtime, samples} for each worker restart, and {timeMs, text} for others. */
-export const eventsOf = (samples) => samples.flatMap(({timeMs, raw}, i) => [
+/** Returns the elections that a member has won, according to this node's event history. */
+export const electionsOf = (history, id) => history
+    .filter(({kind, member, message}) => kind === 'election' && member === id && / was elected /.test(message))
+    .map((event) => ({timeMs: Number(event.time_ms), text: 'elected', times: Number(event.count)}));
+
+/**
+ * Returns {timeMs, worker, downtime, samples} for each worker restart, and {timeMs, text} for others.
+ * A sample shows only the election that lasted until its end, but this node may have missed that.
+ */
+export const eventsOf = (samples, elections) => elections.concat(sampledEventsOf(samples).filter((event) =>
+    event.text !== 'elected' || elections.every(({timeMs}) => Math.abs(timeMs - event.timeMs) > PERIOD_MS)));
+
+const sampledEventsOf = (samples) => samples.flatMap(({timeMs, raw}, i) => [
     ...['started', 'elected']
         .filter((text) => raw[`${text}_s`] && raw[`${text}_s`] !== samples[i - 1]?.raw[`${text}_s`])
         .map((text) => ({timeMs: 1000 * raw[`${text}_s`], text})),

@@ -29,13 +29,16 @@ function glyphOf({rest, isFolder, isDeleted, lease}, isOpen) {
     return lease ? 'clock' : 'key';
 }
 
+/** Maps each open folder to the number of entries shown. It outlives a visit to another screen. */
+const openFolders = new Map([['', PAGE_ENTRIES]]);
+
 export class Tree {
     #signal;
     #onchoose;
+    #ondeletions;
     #controller = null;
     #query = {text: '', isDeleted: false};
-    /** Maps each open folder to the number of entries shown. */
-    #open = new Map([['', PAGE_ENTRIES]]);
+    #open = openFolders;
     /** Entries from store.js, or {key, rest} for a "more keys" row. Each has parent and depth. */
     #rows = [];
     /** Maps a row id to its recent-change badge, {text, untilMs}. */
@@ -47,9 +50,11 @@ export class Tree {
 
     element = h('div.stack.tight', this.#list, this.#note);
 
-    constructor(signal, onchoose) {
+    /** ondeletions() gets the revisions of searchDeleted(), or none, after each load. */
+    constructor(signal, onchoose, ondeletions) {
         this.#signal = signal;
         this.#onchoose = onchoose;
+        this.#ondeletions = ondeletions;
         this.#list.onkeydown = (event) => this.#onKey(event);
     }
 
@@ -102,6 +107,7 @@ export class Tree {
         } catch (error) {
             if (!error.isDenied) throw error;
             this.#rows = [];
+            this.#ondeletions([]);
             render(this.#note, error.message, ' ',
                 !session.token && button('Log in', () => askToLogIn({isRequired: false})));
         }
@@ -112,12 +118,15 @@ export class Tree {
         if (this.#isSearch) {
             const {text, isDeleted} = this.#query;
             const [find, what] = isDeleted ? [searchDeleted, 'deleted key'] : [search, 'key'];
-            const {entries, hasMore} = await find(text, FOUND_MAX, signal);
+            const {entries, hasMore, total = 0, isCapped, revisions = []} = await find(text, FOUND_MAX, signal);
 
             this.#rows = entries.map((entry) => ({...entry, parent: '', depth: 0}));
-            render(this.#note, `${plural(entries.length, what)} found.`,
+            render(this.#note, isCapped && 'At least ', `${plural(Math.max(total, entries.length), what)} found.`,
+                total > entries.length && ` The newest ${count(entries.length)} are shown.`,
                 hasMore && ' Narrow the filter to see the rest.');
+            this.#ondeletions(revisions);
         } else {
+            this.#ondeletions([]);
             this.#rows = await this.#rowsOf('', 0, signal);
             render(this.#note, access.isLimited
                 ? 'Only the keys that you may read are shown.'
@@ -152,6 +161,7 @@ export class Tree {
             if (untilMs < Date.now()) this.#marks.delete(id);
         }
         render(this.#list, this.#rows.map((row, i) => this.#item(row, i, i === cursor)));
+        this.#list.classList.toggle('found', this.#isSearch);
         this.#list.hidden = this.#rows.length === 0;
         this.#list.setAttribute('aria-activedescendant', `row-${cursor}`);
     }

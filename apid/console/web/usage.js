@@ -22,6 +22,9 @@ const VIEWS = {
     Watches: load('events'),
 };
 
+/** The name of the chosen view. It outlives a visit to another screen. */
+let chosen = 'Space';
+
 const numberOf = (row, field) => Number(row[field] ?? 0);
 const linkTo = (screen, key) => h('a', {href: `#${screen}:${toUrl(key)}`}, showKey(key));
 
@@ -37,33 +40,35 @@ function shareBar(row, total, fields) {
         h('span', `${Math.round(first + second)}%`));
 }
 
-function report({total = {}, ...lists}, {columns, bar, by}) {
+function report({total = {}, has_exact_keys: hasExactKeys, has_exact_clients: hasExactClients, ...lists}, {columns, bar, by}) {
     const [prefixes, keys, clients] = [lists.prefixes, lists.keys, lists.clients]
         .map((rows = []) => rows.filter((row) => bar.some((field) => numberOf(row, field) > 0)));
-    const cells = (row) => Object.values(columns).map(([field, format]) => format(numberOf(row, field)));
+    const cells = (row, isExact) => Object.values(columns).map(([field, format]) =>
+        (isExact ? '' : '~') + format(numberOf(row, field)));
     const legend = () =>
         !by && h('span.legend.muted', h('span.accent', 'live'), h('span.warn', 'history'));
-    const list = (title, name, rows, show) => rows.length > 0 && card(title, legend(),
+    const list = (title, name, rows, show, isExact = hasExactKeys) => rows.length > 0 && card(title, legend(),
         table([name, 'Share', ...Object.keys(columns)],
-            rows.map((row) => [show(atob(row.name)), shareBar(row, total, bar), ...cells(row)])));
+            rows.map((row) => [show(atob(row.name)), shareBar(row, total, bar), ...cells(row, isExact)])));
     const most = by ? 'Busiest' : 'Largest';
 
     return [
         h('dl.tiles', Object.keys(columns).map((name, i) =>
-            tile(name, cells(total)[i], by ? 'on this node, in the last minute' : 'with this prefix'))),
+            tile(name, cells(total, hasExactClients)[i], by ? 'on this node, in the last minute' : 'with this prefix'))),
         keys.length + prefixes.length === 0 && h('p.card.muted', by
             ? 'No key with this prefix had such activity in the last minute.'
             : 'There are no keys with this prefix.'),
         list(`${most} prefixes`, 'Prefix', prefixes, (name) => linkTo('usage', name)),
-        list(`${most} clients`, 'Client', clients, showKey),
+        list(`${most} clients`, 'Client', clients, showKey, hasExactClients),
         list(`${most} keys`, 'Key', keys, (name) => linkTo('keys', name)),
+        !hasExactKeys && h('p.muted', '~ marks an estimate from samples, which may miss rarely used keys.'),
     ];
 }
 
 export function openUsage(element, signal) {
     const input = h('input.grow', {'aria-label': 'Prefix', placeholder: 'Prefix', spellcheck: 'false'});
     const [views, failure, content] = [h('div'), h('div', {role: 'alert'}), h('div.stack.usage')];
-    let [chosen, prefix, controller] = ['Space', '', null];
+    let [prefix, controller] = ['', null];
 
     /** Shows a view until the function is called again. Measuring the space is too costly to poll. */
     async function show(name) {

@@ -5,6 +5,7 @@
 import {MIN_KEY, permissionsOf, prefixEnd, rolesOf, ROOT} from './access.js';
 import {call, isAbort, isRemote, pause} from './api.js';
 import {parseKey, showKey} from './bytes.js';
+import {certificatesCard} from './certificates.js';
 import {h, render} from './dom.js';
 import {count} from './format.js';
 import {askToLogIn, nameInput} from './login.js';
@@ -64,6 +65,15 @@ async function listNames(enabled, limits) {
     return {isRoot: true, users, roles};
 }
 
+/** Returns the name in an input field, without the spaces that a keyboard or a paste adds. */
+function nameIn(input) {
+    if (!input.value.trim()) throw new Error('Enter a name.');
+    return input.value.trim();
+}
+
+/** The text of the filter. It outlives a visit to another screen. */
+let filterText = '';
+
 class Users {
     #signal;
     #controller = null;
@@ -71,7 +81,7 @@ class Users {
     /** {enabled, isRoot, users, roles}, where users and roles are all names. */
     #state = null;
     #top = h('div.stack');
-    #filter = h('input', {type: 'search', 'aria-label': 'Filter', placeholder: 'Filter by name'});
+    #filter = h('input', {type: 'search', 'aria-label': 'Filter', placeholder: 'Filter by name', value: filterText});
     #failure = h('div', {role: 'alert'});
     #lists = h('div.stack.users');
 
@@ -97,7 +107,7 @@ class Users {
         this.#controller?.abort();
         this.#controller = new AbortController();
         const limits = {signal: AbortSignal.any([this.#signal, this.#controller.signal])};
-        const text = this.#filter.value.toLowerCase();
+        const text = (filterText = this.#filter.value).trim().toLowerCase();
         const matching = (names) => names.filter((name) => name.toLowerCase().includes(text));
         const rowsOf = (names, detailsOf) => Promise.all(matching(names).slice(0, ROWS_MAX)
             .map(async (name) => [name, await detailsOf(name, limits)]));
@@ -105,9 +115,10 @@ class Users {
         try {
             const {enabled = false} = await call('auth/status', {}, limits);
             const state = {enabled, ...await listNames(enabled, limits)};
-            const [users, roles] = await Promise.all([
+            const [users, roles, clients] = await Promise.all([
                 rowsOf(state.users, rolesOf),
                 rowsOf(state.roles, (role) => role === ROOT ? [] : permissionsOf(role, limits)),
+                state.isRoot && call('admin/clients', {}, limits),
             ]);
 
             this.#state = state;
@@ -118,7 +129,8 @@ class Users {
                 this.#card('User', () => this.#addUser(), 'Roles', matching(state.users),
                     users.map((row) => this.#userRow(...row))),
                 this.#card('Role', () => this.#addRole(), 'Permissions', matching(state.roles),
-                    roles.map((row) => this.#roleRow(...row))));
+                    roles.map((row) => this.#roleRow(...row))),
+                clients && certificatesCard(clients));
         } catch (error) {
             if (isAbort(error)) return;
             if (!isRemote(error)) throw error;
@@ -235,7 +247,9 @@ class Users {
     }
 
     #enable() {
-        const password = !this.#state.users.includes(ROOT) && passwordFields();
+        const exists = this.#state.users.includes(ROOT);
+        /* The node does not say whether root has a password, and checks none until it is enabled. */
+        const password = passwordFields();
         const addIfMissing = (path, request) => call(path, request).catch((error) => {
             if (!error.message?.includes('already exists')) throw error;
         });
@@ -244,13 +258,15 @@ class Users {
             title: 'Enable authentication?',
             body: [
                 h('p', 'Clients without credentials will be rejected, and you will have to log ',
-                    'in. The user root ', password ? 'will be created with' : 'will have',
-                    ' full access.'),
+                    'in. The user root ', exists ? 'will have' : 'will be created with',
+                    ' full access and this password. ',
+                    exists && 'To keep its present password instead, run "metastorectl auth enable".'),
                 password.fields,
             ],
             verb: 'Enable',
             act: async () => {
-                if (password) await call('auth/user/add', {name: ROOT, password: password.read()});
+                await call(this.#state.users.includes(ROOT) ? 'auth/user/changepw' : 'auth/user/add',
+                    {name: ROOT, password: password.read()});
                 await addIfMissing('auth/role/add', {name: ROOT});
                 await call('auth/user/grant', {user: ROOT, role: ROOT});
                 await call('auth/enable');
@@ -290,9 +306,9 @@ class Users {
             verb: 'Add',
             async act() {
                 await call('auth/user/add', hasNone.checked
-                    ? {name: name.value, options: {no_password: true}}
-                    : {name: name.value, password: password.read()});
-                return `Added the user ${name.value}.`;
+                    ? {name: nameIn(name), options: {no_password: true}}
+                    : {name: nameIn(name), password: password.read()});
+                return `Added the user ${nameIn(name)}.`;
             },
         });
     }
@@ -346,8 +362,8 @@ class Users {
             body: field('Name', name),
             verb: 'Add',
             async act() {
-                await call('auth/role/add', {name: name.value});
-                return `Added the role ${name.value}.`;
+                await call('auth/role/add', {name: nameIn(name)});
+                return `Added the role ${nameIn(name)}.`;
             },
         });
     }
@@ -380,9 +396,13 @@ class Users {
                 if (keys.end > MIN_KEY && keys.end <= keys.key) {
                     throw new Error('The end of the range must sort after its first key.');
                 }
-                await call('auth/role/grant',
-                    {name, perm: {permType: type.value, ...keysOf(keys)}});
-                return `Granted access to ${describe(keys)} to ${name}.`;
+                /* A grant replaces the role's permission for the same keys. */
+                const old = (await permissionsOf(name)).find((each) => describe(each) === describe(keys));
+                const permType = old && old.type !== type.value ? 'READWRITE' : type.value;
+
+                await call('auth/role/grant', {name, perm: {permType, ...keysOf(old ?? keys)}});
+                return `Granted access to ${describe(keys)} to ${name}.` +
+                    (permType === type.value ? '' : ' With its earlier permission, it may read and write.');
             },
         });
     }

@@ -15,6 +15,7 @@ const ICONS = {
     open: 'm4 6 4 4 4-4',
     clock: 'M14 8A6 6 0 1 1 2 8a6 6 0 0 1 12 0M8 5v3l2 1.5',
     events: 'M5.5 3.5H14M5.5 8H14M5.5 12.5H14M2 3.5h.5M2 8h.5M2 12.5h.5',
+    changes: 'M8 2v7M4.5 5.5h7M4.5 13h7',
     usage: 'M2 3.5h12M2 8h8M2 12.5h4',
     tenants: 'M2 2h5v5H2zM9 2h5v5H9zM2 9h5v5H2zM9 9h5v5H9z',
     plus: 'M8 3v10M3 8h10',
