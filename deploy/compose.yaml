@@ -14,7 +14,7 @@ x-environment: &environment
   METASTORE_STORAGE: ${METASTORE_STORAGE:-memory}
 
 x-node: &node
-  image: ${METASTORE_IMAGE:-metastore:0.4.0}
+  image: ${METASTORE_IMAGE:-metastore:0.5.0}
   command:
     - --auto-membership
     - --listen=0.0.0.0
