@@ -210,11 +210,10 @@ void activity_identify(struct activity *activity, const struct http_exchange *cl
     activity_name_client(activity->auth, &(struct activity_item){.client = client, .user = user},
                          row.name);
     row.name_hash = XXH3_64bits(row.name, sizeof(row.name));
-    *http_client_memo(client) = (struct http_client_memo){
-        .period = activity->period + 1,
-        .name_hash = row.name_hash,
-        .amounts = activity->page != NULL ? find_client(activity, &row) : activity->unlisted,
-        .user = user};
+    *http_client_memo(client) = (struct http_client_memo){.period = activity->period + 1,
+                                                          .name_hash = row.name_hash,
+                                                          .amounts = find_client(activity, &row),
+                                                          .user = user};
 }
 
 /* ---- sampling by client and key ---- */
@@ -292,14 +291,14 @@ void activity_record(struct activity *activity, enum v3_usage_measure measure, u
                      const struct activity_item *item)
 {
     const uint64_t drawn = activity->random >> ACTIVITY_WEAK_BITS;
-    /* The secret keeps a client from having its key counted as another's. */
-    const uint64_t identity =
-        XXH3_64bits_withSeed(item->key.data, item->key.len_bytes,
-                             http_client_memo(item->client)->name_hash ^ activity->secret);
+    uint64_t identity;
 
     if (activity->page == NULL) {
         return;
     }
+    /* The secret keeps a client from having its key counted as another's. */
+    identity = XXH3_64bits_withSeed(item->key.data, item->key.len_bytes,
+                                    http_client_memo(item->client)->name_hash ^ activity->secret);
     if ((drawn & activity->masks[measure]) == 0) {
         add_sample(activity, measure, 1, item, identity);
     }

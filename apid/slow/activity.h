@@ -89,8 +89,12 @@ void activity_identify(struct activity *activity, const struct http_exchange *cl
 static inline uint64_t *activity_of(struct activity *activity, const struct http_exchange *client,
                                     uint32_t user)
 {
-    const struct http_client_memo *memo = http_client_memo(client);
+    const struct http_client_memo *memo;
 
+    if (activity->page == NULL) {
+        return activity->unlisted;
+    }
+    memo = http_client_memo(client);
     if (memo->period != activity->period + 1 || memo->user != user) {
         activity_identify(activity, client, user);
     }

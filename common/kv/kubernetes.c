@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
+#include <xxhash.h>
 
 #include "common/base/clock.h"
 #include "common/base/utf8.h"
@@ -19,7 +20,7 @@
 
 /* Deeper messages are shown as bytes. */
 #define DEPTH_MAX 24
-/* Of other bytes than text, only the start is shown. */
+/* Of other bytes than text, only the start is shown, and a hash that reveals any change. */
 #define BINARY_BYTES_MAX 32
 /* The last second of the year 9999. */
 #define TIME_S_MAX UINT64_C(253402300799)
@@ -281,7 +282,15 @@ static void put_field(struct writer *writer, unsigned depth, const struct v3_pro
         for (size_t i = 0; i < MIN(bytes.len_bytes, BINARY_BYTES_MAX); i++) {
             put_hex(writer, " ", bytes.data[i]);
         }
-        put(writer, bytes.len_bytes > BINARY_BYTES_MAX ? " " ELLIPSIS "\n" : "\n");
+        if (bytes.len_bytes > BINARY_BYTES_MAX) {
+            const uint64_t hash = XXH3_64bits(bytes.data, bytes.len_bytes);
+
+            put(writer, " " ELLIPSIS " hash ");
+            for (unsigned shift = 0; shift < 32; shift += 8) {
+                put_hex(writer, "", (uint8_t)(hash >> shift));
+            }
+        }
+        put(writer, "\n");
     }
 }
 

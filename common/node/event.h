@@ -32,7 +32,7 @@
  */
 /* clang-format off */
 #define MS_EVENT_KINDS(X)                                                             \
-    X(ELECTION,        "election",        MS_EVENT_BY(RAFTD),                        10, 10) \
+    X(ELECTION,        "election",        MS_EVENT_BY(RAFTD),                        12, 10) \
     X(NODE,            "node",            0,                                          2, 0)  \
     X(WORKER,          "worker",          0,                                          2, 5)  \
     X(SLOW_FSYNC,      "slow_fsync",      MS_EVENT_BY(STORAGED),                      1, 3)  \

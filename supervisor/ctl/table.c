@@ -132,6 +132,12 @@ const struct ctl_command ctl_commands[] = {
      "Covers the last minute on all members, or with --local only on the --endpoints.\n"
      "Under heavy load, some figures are estimates, which ~ marks.\n",
      .run_data = ctl_top},
+    {{"clients", NULL, 0, 0, "clients", .options = OPTIONS_DATA | OPTION(LOCAL)},
+     "list the clients that use each CA",
+     "Covers all members since they started, or with --local only the --endpoints.\n"
+     "Needs the root role. To compare a CA file with a fingerprint, run:\n"
+     "  openssl x509 -noout -fingerprint -sha256 -in ca.pem\n",
+     .run_data = ctl_clients},
     {{"txn", NULL, 0, 0, "txn", .options = OPTIONS_DATA},
      "run a transaction read from standard input",
      "If all conditions are true, the \"then\" operations run. Otherwise the \"else\"\n"
@@ -391,12 +397,6 @@ const struct ctl_command ctl_commands[] = {
      "  metastorectl events --kind election --since 10:00Z --until 10:10Z\n",
      .run = ctl_events_local,
      .run_data = ctl_events_remote},
-    {{"clients", NULL, 0, 0, "clients", .options = OPTIONS_DATA | OPTION(LOCAL)},
-     "list the clients that use each CA",
-     "Covers all members since they started, or with --local only the --endpoints.\n"
-     "Needs the root role. To compare a CA file with a fingerprint, run:\n"
-     "  openssl x509 -noout -fingerprint -sha256 -in ca.pem\n",
-     .run_data = ctl_clients},
     {{"backup", "list", 1, 1, "backup list DIR", .options = OPTION(BACKUP_KEY_FILE) | OPTION(JSON)},
      "show the backups, and what can be restored",
      "The list verifies every file first, which Ctrl+C skips. Its only options are\n"

@@ -28,11 +28,22 @@ void event_history_init(struct event_history *history, struct ms_event_page *pag
     }
 }
 
+/* Compares the start of two messages, "client NAME@HOST", so that no client can hide another. */
+static bool names_same_client(const char *one, const char *other)
+{
+    const char *host = strchr(one, '@');
+    const char *end = strchrnul(host != NULL ? host : one + strnlen(one, strlen("client ")), ' ');
+
+    return strncmp(one, other, (size_t)(end - one) + 1) == 0;
+}
+
 static bool is_similar(const struct ms_node_event *stored, const struct ms_node_event *event)
 {
     return stored->sequence != 0 && stored->kind == event->kind &&
            stored->member == event->member && strcmp(stored->cause, event->cause) == 0 &&
-           strcmp(stored->worker, event->worker) == 0;
+           strcmp(stored->worker, event->worker) == 0 &&
+           ((MS_EVENT_KINDS_FOR_ROOT & 1u << event->kind) == 0 ||
+            names_same_client(stored->message, event->message));
 }
 
 /* Returns an unused slot, or else the slot of the event that must be discarded. */

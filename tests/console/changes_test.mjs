@@ -115,6 +115,19 @@ scenario('a whole deletion comes back, with the preview of metastorectl', async 
     await see('Client 127.0.0.1 began to return 374 keys to revision 6');
 }, OPTIONS);
 
+scenario('bringing back leaves the other changes of the revision', async ({node, open, see, press, confirm}) => {
+    await putMany(node, ['/app/a', '/app/b', '/app/c']);
+    await node.call('kv/txn', {success: [
+        ...['/app/a', '/app/c'].map((key) => ({request_delete_range: {key: btoa(key)}})),
+        ...['/app/b', '/app/new'].map((key) => ({request_put: {key: btoa(key), value: btoa('live')}}))]});
+    await open('#keys');
+    await press('Deleted');
+    await press('Bring back the keys of revision 3');
+    await confirm('Undo');
+    await see('Returned 2 keys');
+    assert.deepEqual((await contentOf(node, '/app/')).map(([, value]) => value), ['of /app/a', 'live', 'of /app/c', 'live']);
+});
+
 scenario('a preview writes nothing over a change that it has not shown', async (tools) => {
     const {page, node, open, see, press, confirm} = tools;
     const cancel = () => press('Cancel', page.getByRole('dialog'));
@@ -144,4 +157,41 @@ scenario('a preview writes nothing over a change that it has not shown', async (
     await confirm('Revert');
     await see('Returned 192 keys');
     assert.deepEqual(await contentOf(node, '/app/'), before);
+}, OPTIONS);
+
+scenario('the feed and the keys follow a node whose history was replaced', async (tools) => {
+    const {page, cluster, node, open, see} = tools;
+
+    for (let i = 0; i < 5; i++) await node.put('/old', 'v');
+    await open('#changes');
+    await see('5 changes since');
+    await node.kill();
+    await node.start([...node.options, '--data-dir', cluster.makeDirectory('empty')]);
+    await see('The feed has started again');
+    await node.put('/fresh', 'v');
+    await see('/fresh');
+    assert.equal(await page.getByText('/old').count(), 0);
+}, OPTIONS);
+
+scenario('Cancel stops an undo, and a limited user takes back no change in part', async (tools) => {
+    const {page, node, open, see, press, confirm, logIn} = tools;
+    const held = Promise.withResolvers();
+
+    await putMany(node, ['/other/a', ...Array.from({length: 300}, (_, i) => `/app/${i}`)]);
+    await node.call('kv/deleterange', {key: btoa('/'), range_end: btoa('0')});
+    await node.enableAuthentication();
+    await open('#changes');
+    await logIn('alice', 'pw');
+    await press('Undo revision 5');
+    await see('You may not read all keys. Enter a longer prefix.');
+    await open('#changes:/app/');
+    await press('Undo revision 5');
+    await see('300 to create');
+    await page.route('**/admin/hold', (route) => held.promise.then(() => route.continue()));
+    await confirm('Undo');
+    await confirm('Cancel');
+    await page.getByRole('dialog').waitFor({state: 'detached'});
+    held.resolve();
+    await see('Stopped after 0 keys');
+    assert.equal((await node.ctl('--user=root:rootpw', '-oraw', 'list')).stdout, '');
 }, OPTIONS);

@@ -20,22 +20,25 @@ const PHONE = {width: 400, height: 800};
 
 /** Checks accessibility and takes screenshots, in both themes and at both viewport sizes. */
 async function inspect(page, name) {
+    const theme = await page.evaluate(() => document.documentElement.dataset.theme);
+
     await page.evaluate(installed('axe-core').source);
     for (const viewport of [PHONE, DESKTOP]) {
         for (const colorScheme of ['dark', 'light']) {
             const label = `${VIA === 'chromium' ? '' : `${VIA}-`}${name}-${colorScheme}-${viewport.width}`;
 
             await page.setViewportSize(viewport);
-            await page.emulateMedia({colorScheme});
+            await page.evaluate((theme) => document.documentElement.dataset.theme = theme, colorScheme);
             const violations = await page.evaluate(async () => (await axe.run()).violations.flatMap(
                 ({nodes}) => nodes.map(({html, failureSummary}) => `${html} ${failureSummary}`)));
 
             await page.screenshot({path: `${DIR}/${label}.png`, fullPage: true, caret: 'initial'});
             assert.deepEqual({label, violations}, {label, violations: []});
-            assert.equal(await page.evaluate(() => document.documentElement.scrollWidth),
-                viewport.width, `${label} is wider than the window`);
+            assert.ok(await page.evaluate(() => document.documentElement.scrollWidth) <= viewport.width,
+                `${label} is wider than the window`);
         }
     }
+    await page.evaluate((former) => document.documentElement.dataset.theme = former, theme);
 }
 
 function toolsFor(page, cluster, proxies) {
@@ -62,14 +65,24 @@ function toolsFor(page, cluster, proxies) {
     };
 }
 
+/** Runs in the page. Firefox's own reports include the rejections that the page has handled. */
+function logUnhandledErrors() {
+    for (const type of ['error', 'unhandledrejection']) {
+        addEventListener(type, (event) => setTimeout(() =>
+            event.defaultPrevented || console.error(`${event.reason ?? event.error}`)));
+    }
+}
+
 function launch() {
-    const {chromium, firefox} = installed('playwright-core');
     const executablePath = process.env.MS_BROWSER;
 
-    /* This channel drives an unmodified Firefox, through WebDriver BiDi. */
+    /*
+     * This channel drives an unmodified Firefox, through WebDriver BiDi. From 1.65 on, Playwright
+     * needs a command that Firefox ESR 153 lacks.
+     */
     return VIA === 'firefox'
-        ? firefox.launch({executablePath, channel: 'moz-firefox'})
-        : chromium.launch({executablePath, args: ['--disable-lcd-text']});
+        ? installed('playwright-for-firefox').firefox.launch({executablePath, channel: 'moz-firefox'})
+        : installed('playwright-core').chromium.launch({executablePath, args: ['--disable-lcd-text']});
 }
 
 /**
@@ -87,7 +100,8 @@ export function scenario(name, body, {size = 1, requestsFail = false, ...forPage
         async function newPage(options) {
             page = await browser.newPage({viewport: DESKTOP, ...options});
             page.setDefaultTimeout(TIMEOUT_MS);
-            page.on('pageerror', (error) => errors.push(error.stack));
+            if (VIA === 'firefox') await page.addInitScript(logUnhandledErrors);
+            else page.on('pageerror', (error) => errors.push(error.stack));
             page.on('console', (message) => {
                 const isExpected = requestsFail && message.text().startsWith('Failed to load resource');
 

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import {randomBytes} from 'node:crypto';
 import {readFileSync} from 'node:fs';
 
-import {scenario} from './fixture.mjs';
+import {scenario, VIA} from './fixture.mjs';
 
 scenario('HTML is shown as text, and a long key name fits the page', async (tools) => {
     const {page, node, item, open, see, inspect} = tools;
@@ -79,9 +79,12 @@ scenario('values of 1 MB are shown, compared, saved and downloaded', async (tool
         await see('more lines');
         report(`${key} with its diff: ${Date.now() - startMs} ms`);
     }
-    const [download] = await Promise.all([page.waitForEvent('download'), press('Download')]);
+    /* Playwright does not see this download in an unmodified Firefox. */
+    if (VIA !== 'firefox') {
+        const [download] = await Promise.all([page.waitForEvent('download'), press('Download')]);
 
-    assert.ok(readFileSync(await download.path()).equals(noise));
+        assert.ok(readFileSync(await download.path()).equals(noise));
+    }
     await open('#keys:/text');
     await press('Text');
     await press('Show and edit all');

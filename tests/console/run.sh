@@ -26,7 +26,7 @@ export MS_BROWSER MS_CONSOLE_VIA
 mkdir -p "$MS_CONSOLE_DIR"
 if ! cmp -s "$here/package.json" "$MS_CONSOLE_DIR/installed"; then
     cp "$here/package.json" "$MS_CONSOLE_DIR"
-    # Neither package has dependencies, so the exact versions make a lock file unnecessary.
+    # No package has dependencies, so the exact versions make a lock file unnecessary.
     npm install --prefix "$MS_CONSOLE_DIR" --engine-strict --include=dev --ignore-scripts --no-audit --no-fund
     cp "$here/package.json" "$MS_CONSOLE_DIR/installed"
 fi

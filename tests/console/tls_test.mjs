@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import {X509Certificate} from 'node:crypto';
 import {readFileSync, writeFileSync} from 'node:fs';
 
-import {scenario} from './fixture.mjs';
+import {scenario, VIA} from './fixture.mjs';
 import {sign} from './nodes.mjs';
 
 scenario('files, watch, history and saving work over HTTP/2', async (tools) => {
@@ -24,7 +24,8 @@ scenario('files, watch, history and saving work over HTTP/2', async (tools) => {
     await node.has('/a', 'two');
 }, {ignoreHTTPSErrors: true});
 
-scenario('a client certificate logs in, and is listed with its CA', async (tools) => {
+/* Playwright cannot give a certificate to an unmodified Firefox. */
+if (VIA !== 'firefox') scenario('a client certificate logs in, and is listed with its CA', async (tools) => {
     const {cluster, node, newPage} = tools;
     const dir = cluster.makeDirectory('certificates');
     const [old, fresh] = [await sign(dir, 'old-ca'), await sign(dir, 'new-ca')];

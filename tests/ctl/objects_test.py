@@ -46,6 +46,13 @@ class Objects(NodeCase):
         self.assertIn(SUMMARY, self.ctl("history", "/pod"))
         self.assertIn(SUMMARY, self.ctl("undo", "3", "/", "--dry-run"))
 
+    def test_a_change_at_the_end_of_binary_data_shows(self):
+        texts = set()
+        for last in b"ab":
+            self.ctl("put", "/secret", stdin=b"k8s\0" + field(2, field(2, b"\xff" * 50 + bytes([last]))))
+            texts.add(self.ctl("get", "/secret", "-otable"))
+        self.assertEqual(len(texts), 2)
+
     def test_an_encrypted_value_says_so_and_a_malformed_one_is_shown_as_bytes(self):
         self.ctl("put", "/secret", stdin=b"k8s:enc:kms:v2:vault:\xff")
         self.assertEqual(self.ctl("get", "/secret", "-otable"), "encrypted by Kubernetes with kms v2, plugin vault\n")

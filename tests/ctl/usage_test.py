@@ -113,6 +113,19 @@ class Usage(ApiCase):
         until(lambda: re.search(r"(?s)only 2 of 3.*member 3 is not counted: \S+ has no TLS",
                                 self.ctl("top", "-e", nodes[0].url, "--cacert=cert")))
 
+    def test_one_user_cannot_hide_the_undo_of_another(self):
+        self.node, = self.start_cluster(1, "--password-hash=bcrypt", "--bcrypt-cost=4")
+        self.call("auth/user/add", name="app", password="secret")
+        self.enable()
+        for login, keys in [("app:secret", 2)] * 25 + [("root:root-secret", 777), ("app:secret", 2)]:
+            self.call("admin/hold", login, revision=1, reverted_keys=keys, reverted_to=1)
+        events = until(lambda: (found := self.call("admin/events", "root:root-secret", kinds=["undo"])["events"]) and
+                       sum(int(event["count"]) for event in found) == 27 and found)
+        self.assertEqual(len(events), 21)
+        self.assertIn("client root@127.0.0.1 began to return 777 keys to revision 1", [event["message"] for event in events])
+        self.call("admin/events", "app:secret", status=403, kinds=["undo"])
+        self.assertNotIn("undo", [event["kind"] for event in self.call("admin/events", "app:secret")["events"]])
+
     def test_users_see_only_what_they_may_read(self):
         self.node, = self.start_cluster(1, "--password-hash=bcrypt", "--bcrypt-cost=4")
         self.wait_until_users_are_supported()

@@ -49,6 +49,7 @@ class Feed {
     /** The newest revision that was compacted before it was received, or 0. */
     #missedUntil = 0;
     #droppedUntil = 0;
+    #hasGoneBack = false;
     /** @type {Change[] | null} The list as it was when the user paused it. */
     #paused = null;
     #start = 0;
@@ -85,8 +86,12 @@ class Feed {
 
         while (!this.#signal.aborted) {
             try {
-                this.#from ||= Math.max(1, await currentRevision(this.#signal) + 1 - RECENT_REVISIONS);
-                watch ??= new Watch({prefix: this.#prefix, from: this.#from, withPrevious: true});
+                if (!watch) {
+                    const next = await currentRevision(this.#signal) + 1;
+
+                    this.#from = Math.min(this.#from || Math.max(1, next - RECENT_REVISIONS), next);
+                    watch = new Watch({prefix: this.#prefix, from: this.#from, withPrevious: true});
+                }
                 if (document.hidden) await nextVisibility(this.#signal);
                 await this.#receiveWhileVisible(watch);
                 if (document.hidden) continue;
@@ -125,8 +130,21 @@ class Feed {
         }
     }
 
+    /**
+     * Forgets everything, because the same revisions may now stand for other changes.
+     * @param {number} from
+     */
+    #startAgain(from) {
+        [this.#changes, this.#sizes, this.#times] = [[], new Map(), new Map()];
+        this.#bytes = this.#missedUntil = this.#droppedUntil = 0;
+        this.#from = from;
+        this.#hasGoneBack = true;
+        this.#turnTo(0, false);
+    }
+
     /** @param {import('./watch.js').Batch} batch */
-    #add({changes, missedUntil = 0}) {
+    #add({changes, missedUntil = 0, wentBackTo}) {
+        if (wentBackTo !== undefined) this.#startAgain(wentBackTo + 1);
         const all = this.#changes;
         const isInOrder = !(changes[0]?.revision < (all.at(-1)?.revision ?? 0));
         let dropped = 0;
@@ -146,6 +164,7 @@ class Feed {
             }
             all.splice(0, dropped);
         }
+        if (all.length === 0) this.#from = Math.max(this.#from, missedUntil + 1);
         this.#missedUntil = Math.max(this.#missedUntil, missedUntil);
         this.#hasStarted = this.#isStale = true;
     }
@@ -185,6 +204,8 @@ class Feed {
                 h('p.muted.grow', `${plural(total, 'change')} since revision ${count(this.#from)}`),
                 this.#paused && badge('paused', 'warn'),
                 button(this.#paused ? 'Resume' : 'Pause', () => this.#turnTo(0, !this.#paused))),
+            this.#hasGoneBack && notice('warn', 'The feed has started again.',
+                'The node now belongs to another cluster, or is behind the changes that were shown.'),
             this.#missedUntil > 0 && notice('warn', 'Some history is missing.',
                 `Changes up to revision ${count(this.#missedUntil)} were compacted before this page received them.`),
             this.#droppedUntil > 0 && notice('warn', 'The page is full.',
@@ -222,7 +243,7 @@ class Feed {
             h('div.bar', h('strong', name),
                 h('span.muted.grow.whole', timeS ? dateAndSecond(timeS) : 'time unknown',
                     size > 1 && ` · ${plural(size, 'key')}`),
-                action('Undo', true), action('Revert to before', false)),
+                h('div.bar', action('Undo', true), action('Revert to before', false))),
             changes.map((change) => this.#change(change)));
     }
 
@@ -243,7 +264,7 @@ class Feed {
                 button(icon(isOpen ? 'open' : 'closed'), toggle,
                     {class: 'quiet', 'aria-expanded': isOpen, 'aria-label': `Differences of ${showKey(key)}`}),
                 kindOf({isDeleted: change.isDeleted, number}), h('a.mono.grow', {href: `#keys:${toUrl(key)}`}, pathOf(key))),
-            isOpen && number !== 1 && previous === undefined && h('p.muted', 'The previous value has been compacted.'),
+            isOpen && number !== 1 && previous === undefined && h('p.muted', 'The previous value was not received.'),
             isOpen && this.#differences.get(change)?.cloneNode(true),
         ];
     }
@@ -270,6 +291,7 @@ export function openChanges(element, signal) {
     function show() {
         controller.abort();
         controller = new AbortController();
+        tools.hidden = false;
         content.replaceChildren(
             new Feed(prefix, Number(chosen.since), AbortSignal.any([signal, controller.signal])).element);
         render(tools, prefix && button('Delete this prefix', () => askToDeletePrefix(prefix, signal), {class: 'bad'}));
@@ -286,6 +308,8 @@ export function openChanges(element, signal) {
     element.append(
         heading('Changes', 'Every change of the keys with a prefix, newest first.', tools),
         h('form.bar', {onsubmit}, input, since, h('button', 'Show')), content);
+    /* The button acts on the prefix that is shown, not on one that is being typed. */
+    input.oninput = () => tools.hidden = parseKey(input.value) !== prefix;
     access.addEventListener('change', show, {signal});
     return (argument) => {
         prefix = fromUrl(argument);

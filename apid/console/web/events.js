@@ -83,8 +83,9 @@ export function openEvents(element, signal) {
                 render(failure);
             } catch (error) {
                 if (!isRemote(error)) throw error;
-                render(failure, notice('warn', 'The events cannot be loaded.',
-                    `${error.reason} The page tries again automatically.`));
+                if (error.isDenied) render(list);
+                render(failure, notice('warn', 'The events cannot be loaded.', error.reason,
+                    !error.isDenied && ' The page tries again automatically.'));
             }
         }
     }

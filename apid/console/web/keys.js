@@ -101,7 +101,8 @@ class Keys {
             h('div.grow',
                 h('p', total > 1 ? [`${plural(total, 'key')} `, prefix && 'below '] : null, h('span.mono', pathOf(prefix))),
                 h('p.muted', `revision ${count(revision)} · ${timeS ? dateAndSecond(timeS) : 'time unknown'}`)),
-            button('Bring back', () => askToRevert({prefix, target: revision - 1, isUndo: true}, this.#signal),
+            button('Bring back', () => askToRevert({prefix, target: revision - 1, isUndo: true, onlyDeletions: true},
+                this.#signal),
                 {'aria-label': `Bring back the keys of revision ${count(revision)}`}));
 
         render(this.#idle, revisions.length > 0

@@ -2,7 +2,7 @@
  * The dialogs that show a change of many keys before they make it: undo, revert and delete.
  */
 import {MIN_KEY, prefixEnd} from './access.js';
-import {call} from './api.js';
+import {call, isAbort, isRemote} from './api.js';
 import {showKey} from './bytes.js';
 import {pathOf} from './detail.js';
 import {difference} from './diff.js';
@@ -13,6 +13,7 @@ import {isWrite, RevertPlan, TooLargeError} from './revert.js';
 import {badge, button, confirmDialog, icon, pager, pageStart, toast} from './widgets.js';
 
 const PAGE_KEYS = 25;
+const LOCK_WARNING = 'A client whose key in a lock or an election is deleted loses its place.';
 
 /** @type {Record<string, [name: string, tone?: string, reason?: string]>} */
 const DECISIONS = {
@@ -68,7 +69,9 @@ class RevertPreview {
 
             return this.#deciding = this.#deciding.then(() => plan.decide({dropsLostLeases})).then(() => this.#draw());
         };
-        this.body = [this.#summary, this.#list, this.#skipLabel, this.#has('SKIP_LOST_LEASE') &&
+        this.body = [this.#summary, this.#list,
+            plan.steps.some(({decision, current}) => decision === 'DELETE' && current?.lease) && h('p', LOCK_WARNING),
+            this.#skipLabel, this.#has('SKIP_LOST_LEASE') &&
             h('label.check', this.#drops, 'Write the keys whose lease has ended, so that they never expire')];
         this.#draw();
     }
@@ -113,8 +116,11 @@ class RevertPreview {
         this.#skipLabel.hidden = !this.#has('CONFLICT');
     }
 
-    /** @param {Request} request */
-    async apply(request) {
+    /**
+     * @param {Request} request
+     * @param {AbortSignal} signal
+     */
+    async apply(request, signal) {
         const plan = this.#plan;
 
         await this.#deciding;
@@ -124,10 +130,19 @@ class RevertPreview {
         if (!plan.steps.some(isWrite)) throw new Error('Every key is skipped, so nothing can be restored.');
         this.#drops.disabled = true;
         try {
-            await plan.apply((done, total) => render(this.#summary, `Wrote ${count(done)} of ${plural(total, 'key')}`));
-        } catch (cause) {
-            throw new Error(`${explain(cause, request).message} Keys written so far: at least ` +
-                `${count(plan.written)}. To continue, close this preview and make a new one.`, {cause});
+            await plan.apply((done, total) => render(this.#summary, `Wrote ${count(done)} of ${plural(total, 'key')}`),
+                signal);
+        } catch (/** @type {any} */ cause) {
+            if (cause === signal.reason) {
+                toast(`Stopped after ${plural(plan.written, 'key')}.`, /** @type {any} */ ({tone: 'warn'}));
+                return;
+            }
+            const written = `Keys written so far: at least ${count(plan.written)}.`;
+
+            throw new Error(cause.isDenied
+                ? `You may not write all of these keys. ${written}`
+                : `${explain(cause, request).message} ${written} To continue, close this preview and make a new one.`,
+            {cause});
         }
         toast(`Returned ${plural(plan.written, 'key')} to revision ${count(request.target)}.`);
     }
@@ -146,8 +161,11 @@ export async function askToRevert(request, signal) {
     toast('Reading the history…');
     try {
         await plan.build((done, total) => toast(`Comparing ${count(done)} of ${plural(total, 'key')}…`));
-    } catch (error) {
-        throw explain(error, request);
+    } catch (/** @type {any} */ error) {
+        if (isAbort(error) || !(isRemote(error) || error instanceof TooLargeError)) throw error;
+        toast(error.isDenied ? `You may not read ${prefix ? 'all of ' : ''}${keys}. Enter a longer prefix.`
+            : explain(error, request).message, /** @type {any} */ ({tone: 'bad'}));
+        return;
     }
     if (plan.steps.length === 0) {
         toast(`Nothing to change: the keys are as at revision ${count(target)}.`);
@@ -159,12 +177,12 @@ export async function askToRevert(request, signal) {
 
     confirmDialog({
         title: isUndo
-            ? `Undo revision ${count(target + 1)}${prefix && ` for ${keys}`}?`
+            ? `Undo ${request.onlyDeletions ? 'the deletions of ' : ''}revision ${count(target + 1)}${prefix && ` for ${keys}`}?`
             : `Revert ${keys} to revision ${count(target)}?`,
         body: preview.body,
         verb: isUndo ? 'Undo' : 'Revert',
         isDangerous: plan.steps.some(({decision}) => decision !== 'CREATE'),
-        act: () => preview.apply(request),
+        act: (/** @type {AbortSignal} */ closed) => preview.apply(request, closed),
     });
 }
 
@@ -180,14 +198,18 @@ export async function askToDeletePrefix(prefix, signal) {
     const shown = found.kvs ?? [];
     const total = Number(found.count ?? 0);
 
-    if (total === 0) throw new Error(`No key has the prefix ${showKey(prefix)}.`);
+    if (total === 0) {
+        toast(`No key has the prefix ${showKey(prefix)}.`);
+        return;
+    }
     if (document.querySelector('dialog')) return;
     confirmDialog({
         title: `Delete ${plural(total, 'key')} with the prefix ${showKey(prefix)}?`,
         body: [
             h('ol.preview', {tabindex: 0, 'aria-label': 'Keys'}, shown.map(({key}) => h('li.mono', pathOf(atob(key)))),
                 total > shown.length && h('li.muted', `and ${count(total - shown.length)} more`)),
-            h('p', 'You can undo this until the history is compacted, except for keys whose lease ends.'),
+            h('p', 'You can undo this until the history is compacted, except for keys whose lease ends. ',
+                LOCK_WARNING),
         ],
         verb: 'Delete',
         isDangerous: true,

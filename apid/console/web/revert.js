@@ -4,7 +4,7 @@
  * This module only collects the facts about each key. The node decides what to do with it, by the
  * rule of metastorectl (common/kv/revert_rule.h).
  */
-import {access} from './access.js';
+import {MIN_KEY, prefixEnd} from './access.js';
 import {call} from './api.js';
 import {count} from './format.js';
 import {currentRevision, getLease, keysOf, replay, versionOf} from './store.js';
@@ -35,6 +35,7 @@ const WRITES = ['CREATE', 'UPDATE', 'DELETE'];
  * @property {string} prefix
  * @property {number} target The revision whose versions are written again.
  * @property {boolean} isUndo Takes back only the revision after the target, and not all since.
+ * @property {boolean} [onlyDeletions] Of an undo: leaves the revision's other changes as they are.
  *
  * @typedef {(done: number, total: number) => void} Progress
  */
@@ -128,18 +129,19 @@ export class RevertPlan {
      * @returns {Promise<Map<string, Change>>}
      */
     async #lastChanges(last) {
-        const {prefix, target, isUndo} = this.#request;
+        const {prefix, target, isUndo, onlyDeletions} = this.#request;
         const changes = new Map();
+        /* The node rejects this unless the user may read all of it, so no change is taken back in part. */
+        const keys = keysOf({key: prefix || MIN_KEY, end: prefixEnd(prefix)});
 
-        for (const part of await access.readableWith(prefix)) {
-            for await (const change of replay({...keysOf(part), start_revision: target + 1}, this.#signal)) {
-                if (change.revision > last) break;
-                /* Only an undo needs the value, and its keys change once. */
-                changes.set(change.key, isUndo ? change : null);
-                if (isUndo) this.#charge(change.value?.length ?? 0);
-                if (changes.size > KEYS_MAX) {
-                    throw new TooLargeError(`The console takes back at most ${count(KEYS_MAX)} keys.`);
-                }
+        for await (const change of replay({...keys, start_revision: target + 1}, this.#signal)) {
+            if (change.revision > last) break;
+            if (onlyDeletions && !change.isDeleted) continue;
+            /* Only an undo needs the value, and its keys change once. */
+            changes.set(change.key, isUndo ? change : null);
+            if (isUndo) this.#charge(change.value?.length ?? 0);
+            if (changes.size > KEYS_MAX) {
+                throw new TooLargeError(`The console takes back at most ${count(KEYS_MAX)} keys.`);
             }
         }
         return changes;
@@ -163,10 +165,11 @@ export class RevertPlan {
 
     /**
      * Makes the writes, each only if its key is as in the preview. A new plan continues after an
-     * error. Leaving the screen does not stop the writes.
+     * error.
      * @param {Progress} progress
+     * @param {AbortSignal} signal Stops them before the next transaction.
      */
-    async apply(progress) {
+    async apply(progress, signal) {
         const {target} = this.#request;
         /* A key may refer to older ones. Kubernetes deletes an object whose owner is missing. */
         const writes = this.steps.filter(isWrite).sort((a, b) => (a.old?.created ?? 0) - (b.old?.created ?? 0));
@@ -178,12 +181,16 @@ export class RevertPlan {
             }
             for (const steps of chunksOf(writes, WRITE_KEYS)) await commit(steps, []);
         }
-        await call('admin/hold', {revision: target, reverted_keys: writes.length, reverted_to: target});
         while (this.written < writes.length) {
             const steps = batchAt(writes, this.written);
 
+            signal.throwIfAborted();
             await commit(steps, steps.map(operationOf));
             this.written += steps.length;
+            /* The event follows the first write, so that a denied undo leaves none. */
+            if (this.written === steps.length) {
+                await call('admin/hold', {revision: target, reverted_keys: writes.length, reverted_to: target});
+            }
             progress(this.written, writes.length);
         }
     }

@@ -19,12 +19,18 @@ import {changeOf, currentRevision, keysOf} from './store.js';
  * @typedef {object} Batch
  * @property {Change[]} changes Whole revisions, oldest first. None if the watch has just started.
  * @property {number} [missedUntil] Changes up to this revision were compacted before they arrived.
+ * @property {number} [wentBackTo] The node now has another history, which the watch follows from here.
  */
+
+/** The previous values of one revision beyond this size are left out. */
+const PREVIOUS_BYTES_MAX = 32 * 1024 * 1024;
 
 export class Watch {
     #options;
     /** @type {{keys: object, next: number}[] | null} Each readable range, and its next revision. */
     #ranges = null;
+    /** The cluster, and its highest revision that a response has shown. */
+    #seen = {cluster: '', revision: 0};
 
     /** @param {{prefix?: string, from?: number, withPrevious?: boolean}} options */
     constructor(options = {}) {
@@ -61,11 +67,22 @@ export class Watch {
         }}));
         /** @type {Change[][]} */
         const fragments = ranges.map(() => []);
+        const previousBytes = ranges.map(() => 0);
 
         for await (const response of stream('watch', requests, signal)) {
             const i = response.watch_id - 1;
             const range = ranges[i];
+            const {cluster_id: cluster = this.#seen.cluster} = response.header;
+            const revision = Number(response.header.revision ?? 0);
+            const hasGoneBack = response.created && this.#seen.cluster !== '' &&
+                (cluster !== this.#seen.cluster || revision < this.#seen.revision);
 
+            this.#seen = {cluster, revision: hasGoneBack ? revision : Math.max(revision, this.#seen.revision)};
+            if (hasGoneBack) {
+                ranges.forEach((each) => each.next = revision + 1);
+                yield {changes: [], wentBackTo: revision};
+                return;
+            }
             if (response.compact_revision) {
                 const compacted = Number(response.compact_revision);
 
@@ -80,11 +97,18 @@ export class Watch {
                 fragments[i] = [];
                 yield {changes: []};
             } else if (!response.events) {
-                range.next = Math.max(range.next, Number(response.header.revision) + 1);
+                range.next = Math.max(range.next, revision + 1);
             } else {
-                for (const event of response.events) fragments[i].push(/** @type {Change} */ (changeOf(event)));
+                if (fragments[i].length === 0) previousBytes[i] = 0;
+                for (const event of response.events) {
+                    const change = /** @type {Change} */ (changeOf(event));
+
+                    previousBytes[i] += change.previous?.length ?? 0;
+                    if (previousBytes[i] > PREVIOUS_BYTES_MAX) change.previous = undefined;
+                    fragments[i].push(change);
+                }
                 const changes = response.fragment
-                    ? [] : fragments[i].splice(0).filter(({revision}) => revision >= range.next);
+                    ? [] : fragments[i].splice(0).filter((change) => change.revision >= range.next);
 
                 if (changes.length === 0) continue;
                 range.next = changes[changes.length - 1].revision + 1;

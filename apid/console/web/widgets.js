@@ -95,7 +95,8 @@ export function toast(text, {tone, undo} = {}) {
 }
 
 /**
- * Shows a confirmation dialog. If act() fails, the dialog stays open and shows the error. If
+ * Shows a confirmation dialog. act() gets a signal that aborts when it closes. If act() fails,
+ * the dialog stays open and shows the error. If
  * isRequired is true, the dialog hides the page and stays open until act() succeeds.
  */
 export function confirmDialog({title, body, verb, isDangerous = false, isRequired = false, act}) {
@@ -104,9 +105,11 @@ export function confirmDialog({title, body, verb, isDangerous = false, isRequire
     const dialog = h('dialog.card', {class: isRequired && 'required', 'aria-label': title, onclose},
         h('form.stack', {onsubmit}, h('h2', title), body, failure,
             h('div.bar.end', !isRequired && button('Cancel', () => dialog.close()), confirm)));
+    const closed = new AbortController();
     let mayClose = !isRequired;
 
     function onclose() {
+        if (mayClose) closed.abort();
         if (mayClose) dialog.remove();
         else dialog.showModal();
     }
@@ -116,7 +119,7 @@ export function confirmDialog({title, body, verb, isDangerous = false, isRequire
         confirm.disabled = true;
         failure.replaceChildren();
         try {
-            await act();
+            await act(closed.signal);
             mayClose = true;
             dialog.classList.remove('required'); /* A hidden page cannot take the focus back. */
             dialog.close();

@@ -27,6 +27,10 @@ void v3_admin_events(struct rpc *rpc)
             return;
         }
     }
+    if (filter.kinds != 0 && (filter.kinds & ~filter.hidden) == 0) {
+        rpc_reject(rpc, V3_ERROR_PERMISSION_DENIED);
+        return;
+    }
     list = rpc_alloc_state(rpc, sizeof(*list));
     if (list == NULL) {
         return;

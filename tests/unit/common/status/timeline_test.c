@@ -64,11 +64,11 @@ Test(timeline, a_sample_has_the_increase_of_all_workers)
     cr_assert_not(tick(AT(1) - 1, 9999));
     cr_assert(tick(AT(1) + 50, 10050));
     cr_assert(sample.time_ms == AT(1) && sample.duration_ms == 10050);
-    cr_assert(sample.writes == MS_API_WORKERS_MAX + 1 && sample.reads == 2);
+    cr_assert(sample.writes == MS_API_WORKERS_MAX && sample.reads == 1);
     cr_assert(sample.failed == 1 && sample.rejected == 1);
-    cr_assert_eq(sample.write_p50_us, 980);
-    cr_assert_eq(sample.write_p99_us / 1000, 1199);
-    cr_assert_eq(sample.slowest_us, 10 << 21);
+    cr_assert_eq(sample.write_p50_us, 960);
+    cr_assert_eq(sample.write_p99_us, 1273);
+    cr_assert_eq(sample.slowest_us, 1280);
     cr_assert(tick(AT(2), 20000));
     cr_assert_eq(sample.writes + sample.failed + sample.write_p99_us, 0);
 }
