@@ -27,7 +27,11 @@
 #include "common/status/status_page.h"
 #include "raftd/core/raft.h"
 
-#define COMMIT_COALESCER_BACKOFF 128u
+/*
+ * All followers share this count. With four of them, one of a lone writer's commits in 256 is then
+ * late, which leaves the 99th percentile of its events alone.
+ */
+#define COMMIT_COALESCER_BACKOFF 1024u
 
 /* The delayed commit index update for one follower. */
 struct commit_slot {
