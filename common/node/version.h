@@ -22,7 +22,7 @@
 #define MS_CLUSTER_VERSION_2 2u
 /* Released in 0.3.0. Adds zones, standbys, timestamps and separated RocksDB values. */
 #define MS_CLUSTER_VERSION_3 3u
-/* Not released yet. Adds tenants. */
+/* Released in 0.5.0. Adds tenants. */
 #define MS_CLUSTER_VERSION_4 4u
 
 /*

@@ -18,7 +18,7 @@
     X("metastore_tenant_watches", "gauge", report.watches, "The tenant's watches on this member.") \
     X("metastore_tenant_connections", "gauge", report.connections, "The tenant's connections to this member.") \
     X("metastore_tenant_requests_total", "counter", report.requests, "Requests of the tenant that this member has finished. A stream counts once.") \
-    X("metastore_tenant_request_seconds_total", "counter", report.request_ns, "Duration of those requests, except for streams and locks.") \
+    X("metastore_tenant_request_seconds_total", "counter", report.request_ns, "Duration of the tenant's finished requests on this member, except for streams and locks.") \
     X("metastore_tenant_delayed_seconds_total", "counter", report.delayed_ns, "Time for which the tenant's requests have waited for their turn on this member.") \
     X("metastore_tenant_rejected_total", "counter", report.rejected, "Requests that this member has rejected for the tenant's quota or its share of pending requests.")
 

@@ -17,10 +17,11 @@ static struct ms_instant due_from(const struct batcher *batcher, struct ms_insta
         MIN(DELAY_ROUNDS * batcher->round_ns, batcher->delay_ms_max * MS_CLOCK_NS_PER_MS);
 
     /* The event loop has no shorter timers. After a pause, the earlier writers may be gone. */
-    return delay_ns >= MS_CLOCK_NS_PER_MS &&
-                   now.ns < batcher->submitted_at.ns + batcher->round_ns + 2 * delay_ns
-               ? (struct ms_instant){.ns = now.ns + delay_ns}
-               : now;
+    if (delay_ns >= MS_CLOCK_NS_PER_MS &&
+        now.ns < batcher->submitted_at.ns + batcher->round_ns + 2 * delay_ns) {
+        now.ns += delay_ns;
+    }
+    return now;
 }
 
 bool batcher_holds(struct batcher *batcher, struct batcher_facts facts, struct ms_instant now)
