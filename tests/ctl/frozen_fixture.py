@@ -10,7 +10,10 @@ import tempfile
 
 from fixture import NODE, TIMEOUT_S, Case, b64, free_ports, until
 
-PASSWORDS = {"root": "root-secret", "app": "app-secret"}
+PASSWORDS = {"root": "root-secret", "app": "app-secret", "root-tenant": "one-secret", "app-tenant": "two-secret"}
+# The other fields of a tenant describe the load on one member.
+TENANT_FIELDS = ("name", "prefix", "id", "state", "first_revision", "quota_bytes", "quota_keys", "quota_leases",
+                 "size_bytes", "keys", "leases")
 BACKUP_KEY = bytes(range(32)).hex()
 ALL_KEYS = {"key": b64("\0"), "range_end": b64("\0")}
 # Early releases accept no units, so these are bytes and milliseconds.
@@ -99,17 +102,28 @@ class Client:
             found = self.call("lease/timetolive", ID=lease["ID"], keys=True)
             assert 0 < int(found["TTL"]) <= int(found["grantedTTL"]), found
             leases[lease["ID"]] = {"ttl_s": found["grantedTTL"], "keys": sorted(found.get("keys", []))}
+            if "tenant" in found:
+                leases[lease["ID"]]["tenant"] = found["tenant"]
         return leases
 
+    def tenants(self):
+        """Returns the tenants with their usage, and the settings for new ones. Without tenants, returns nothing."""
+        status, body = self.send("POST", "/v3/admin/tenants", "{}")
+        assert status in (200, 404), body  # releases before 0.5.0 lack the call
+        if status == 404 or "tenants" not in (found := json.loads(body)):
+            return {}
+        return {"tenants": [{name: tenant.get(name) for name in TENANT_FIELDS} for tenant in found["tenants"]],
+                "tenant_defaults": found["defaults"], "tenant_creation": found["creation"]}
+
     def auth(self):
-        """Returns the users with their roles and the roles with their permissions, or None if they are not in use."""
+        """Returns the users, the roles and the tenants, or None if authentication is disabled."""
         if not self.headers:
             assert not self.call("auth/status").get("enabled")
             return None
         return {"users": {name: self.call("auth/user/get", name=name).get("roles", [])
                           for name in self.call("auth/user/list")["users"]},
                 "roles": {name: self.call("auth/role/get", role=name).get("perm", [])
-                          for name in self.call("auth/role/list")["roles"]}}
+                          for name in self.call("auth/role/list")["roles"]}} | self.tenants()
 
     def data(self):
         """Returns everything that a backup preserves."""

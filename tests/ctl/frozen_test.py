@@ -84,6 +84,12 @@ class Frozen(FrozenCase):
         self.assertEqual(client.call("kv/range", key=b64("/app/again"))["kvs"][0]["value"], b64("second life"))
         self.assertIn("permission denied", client.attempt("kv/put", key=b64("/counter"))[1]["message"])
         client.headers = root
+        if client.tenants():
+            client.log_in("app-tenant")
+            self.assertEqual(len(client.call("lease/leases")["leases"]), 1)
+            self.assertIn("database space exceeded", client.attempt("kv/put", key=b64("/app-tenant/large"),
+                                                                    value=b64("x" * 50_000))[1]["message"])
+            client.headers = root
 
     def write(self, client, dump):
         """Overwrites an old key and revokes an old lease. Returns the dump as it must be afterwards."""
@@ -94,7 +100,7 @@ class Frozen(FrozenCase):
         keys = [new if pair is old else pair for pair in keys]
         events, history, leases = [{"kv": new}], {str(revision): keys}, dict(dump["leases"])
 
-        if lease := next((lease for lease in leases if leases[lease]["keys"]), None):
+        if lease := next((lease for lease in leases if leases[lease]["keys"] and "tenant" not in leases[lease]), None):
             client.call("lease/revoke", ID=lease)
             revision += 1
             events += [{"type": "DELETE", "kv": {"key": pair["key"], "mod_revision": str(revision)}}

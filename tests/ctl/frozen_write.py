@@ -34,6 +34,7 @@ BACKENDS = {f"{storage}+{log}": {"storage": storage, "raft-log": log}
 # For each feature, an option that was introduced together with it.
 V3, USERS, ETCD_FLAGS, IMPORT = "watch-progress-notify-interval", "auth-token-ttl", "node-dir", "auth-token-ttl"
 ENCRYPTION, ARCHIVE = "backup-key-file", "backup-archive-interval"
+TENANTS_CLUSTER_VERSION = 4
 
 
 def attempt(*command):
@@ -58,6 +59,15 @@ def needs(option):
 def text(size):
     """Returns a value of `size` bytes that compresses well, and in which a shifted part would show."""
     return "".join(f"{number:0100d}" for number in range(size // 100))
+
+
+def without_tenants(dump):
+    """Returns what a file in etcd's format keeps of a dump."""
+    def others(fields):
+        return {name: value for name, value in fields.items() if not name.startswith("tenant")}
+
+    return dump | {"auth": dump["auth"] and others(dump["auth"]),
+                   "leases": {lease: others(fields) for lease, fields in dump["leases"].items()}}
 
 
 class RestClient(Client):
@@ -204,6 +214,32 @@ class Store:
             self.has_users = True
             self.client.log_in()
 
+    def tenant(self, *args):
+        return self.case.ctl("-e", self.node.url, f"--user=root:{PASSWORDS['root']}", "tenant", *args)
+
+    def write_tenants(self, user):
+        """Adds a tenant that owns a lease, one that is suspended, and one that has moved in."""
+        name, moved = f"{user}-tenant", f"{user}-moved"
+        # A node with tenants would otherwise write this key after a compaction, at an unpredictable revision.
+        self.client.put("compact_rev_key", str(1 << 62))
+        self.tenant("defaults", "--auto", "--quota=3MiB", f"--keys={1000 + len(user)}")
+        self.client.call("auth/user/add", name=name, password=PASSWORDS[name])
+        self.tenant("add", name, f"--tenant-user={name}")
+        self.tenant("set", name, "--quota=40KiB", "--leases=7")
+        self.client.log_in(name)
+        self.client.put(f"/{name}/leased", name, lease=self.client.call("lease/grant", TTL=LONG_TTL_S)["ID"])
+        self.client.log_in()
+
+        self.tenant("add", moved)
+        self.client.put(f"/{moved}/key", text(1500))
+        export = self.case.root / "tenant.export"
+        export.write_text(self.tenant("export", moved, "--suspend"))
+        self.tenant("remove", moved, "--delete-keys")
+        self.tenant("import", export)
+
+        self.tenant("add", f"{user}-suspended")
+        self.tenant("suspend", f"{user}-suspended")
+
     def write_data(self, user):
         """Uses each kind of write once. The first call must be for root, and a second one for app."""
         if USERS in options():
@@ -212,6 +248,8 @@ class Store:
         if V3 in options():
             self.write_transactions(f"/{user}")
             self.write_leases(f"/{user}")
+            if (self.case.latest_cluster_version() or 0) >= TENANTS_CLUSTER_VERSION:
+                self.write_tenants(user)
             self.touch()
 
     def compact(self, revision):
@@ -346,7 +384,7 @@ class Writer(FrozenCase):
             pieces = store.client.send("POST", "/v3/maintenance/snapshot", "{}")[1].splitlines()
             blobs = (base64.b64decode(json.loads(piece)["result"]["blob"]) for piece in pieces)
             (self.root / "saved").write_bytes(b"".join(blobs))
-            self.save("snapshot-save", "saved", dump=store.client.data())
+            self.save("snapshot-save", "saved", dump=without_tenants(store.client.data()))
         store.stop()
 
         self.ctl("restore", "backup", "--data-dir=restored", f"--cluster={PEERS[0]}")
