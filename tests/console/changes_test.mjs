@@ -159,6 +159,18 @@ scenario('a preview writes nothing over a change that it has not shown', async (
     assert.deepEqual(await contentOf(node, '/app/'), before);
 }, OPTIONS);
 
+scenario('a button of the feed stays with its revision while newer ones arrive', async (tools) => {
+    const {page, node, open, see} = tools;
+
+    await node.put('/a', 'v');
+    await open('#changes');
+    await page.getByRole('button', {name: 'Undo revision 2'}).focus();
+    await node.put('/b', 'v');
+    await see('2 changes since');
+    await page.keyboard.press('Enter');
+    await page.getByRole('dialog', {name: 'Undo revision 2?'}).waitFor();
+}, OPTIONS);
+
 scenario('the feed and the keys follow a node whose history was replaced', async (tools) => {
     const {page, cluster, node, open, see} = tools;
 

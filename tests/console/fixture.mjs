@@ -65,11 +65,15 @@ function toolsFor(page, cluster, proxies) {
     };
 }
 
-/** Runs in the page. Firefox's own reports include the rejections that the page has handled. */
+/**
+ * Runs in the page. Firefox's own reports include the rejections that the page has handled. It also
+ * raises an error event if the page cancels a request whose body is arriving.
+ */
 function logUnhandledErrors() {
     for (const type of ['error', 'unhandledrejection']) {
         addEventListener(type, (event) => setTimeout(() =>
-            event.defaultPrevented || console.error(`${event.reason ?? event.error}`)));
+            event.defaultPrevented || event.error?.name === 'AbortError' ||
+            console.error(`${event.reason ?? event.error}`)));
     }
 }
 

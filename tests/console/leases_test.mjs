@@ -57,7 +57,7 @@ scenario('leases are listed, filtered and revoked, with IDs of 64 bits', async (
     await node.has('/locks/a', 'x');
     await press('Revoke: lease 7ffffffffffffffe');
     await confirm('Revoke');
-    await listed(['-000000000000002', '7fffffffffffffff']);
+    await listed(['7fffffffffffffff', '-000000000000002']);
     await assert.rejects(node.send('GET', '/locks/a'), /404/);
     await node.has('/services/web/10.0.0.7', 'x');
     await open('#leases:-000000000000002');

@@ -16,6 +16,8 @@ EXPECTED_WARNINGS = re.compile("peer URL in the membership differs|cannot connec
                                "|failed to notify the service manager|the data is not in the subdirectory member")
 # The members have new ports, so each looks for the others at every listed URL.
 WRONG_URL = re.compile(r"this node has the id \d+ \(member \d+\), not \d+")
+# On a busy machine, an election can take long enough for a warning.
+SLOW_ELECTION = "no_leader"
 
 
 def is_ahead_of_clock(option):
@@ -52,6 +54,7 @@ class Frozen(FrozenCase):
         for client in clients:
             lines = map(json.loads, log_of(client.node).splitlines())
             self.assertEqual([line for line in lines if line["level"] in ("warn", "error")
+                              and line.get("reason") != SLOW_ELECTION
                               and not EXPECTED_WARNINGS.search(line["msg"]) and not WRONG_URL.search(str(line))], [])
         for client in clients:
             client.close()

@@ -239,7 +239,7 @@ class Feed {
             () => askToRevert({prefix: this.#prefix, target: revision - 1, isUndo}, this.#signal),
             {'aria-label': `${label} ${name}`});
 
-        return h('li.stack.tight',
+        return h('li.stack.tight', {'data-identity': revision},
             h('div.bar', h('strong', name),
                 h('span.muted.grow.whole', timeS ? dateAndSecond(timeS) : 'time unknown',
                     size > 1 && ` · ${plural(size, 'key')}`),

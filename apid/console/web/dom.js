@@ -56,12 +56,19 @@ function patch(old, fresh) {
 /**
  * Updates parent to match children, reusing the existing elements so that focus, selection and a
  * click in progress survive the redraw. onclick is the only handler that is updated, so do not
- * render input fields with this function.
+ * render input fields with this function. An element with data-identity is reused only for the same
+ * identity, so that its buttons keep their meaning when rows are inserted before it.
  */
 export function render(parent, ...children) {
     const fresh = nodesOf(children).map((child) => child instanceof Node ? child : new Text(child));
     const old = [...parent.childNodes];
+    let used = 0;
 
-    fresh.forEach((node, i) => i < old.length ? patch(old[i], node) : parent.append(node));
-    old.slice(fresh.length).forEach((node) => node.remove());
+    for (const node of fresh) {
+        const next = old[used] ?? null;
+
+        if (next && next.dataset?.identity === node.dataset?.identity) patch(old[used++], node);
+        else parent.insertBefore(node, next);
+    }
+    old.slice(used).forEach((node) => node.remove());
 }

@@ -163,7 +163,7 @@ export async function askToRevert(request, signal) {
         await plan.build((done, total) => toast(`Comparing ${count(done)} of ${plural(total, 'key')}…`));
     } catch (/** @type {any} */ error) {
         if (isAbort(error) || !(isRemote(error) || error instanceof TooLargeError)) throw error;
-        toast(error.isDenied ? `You may not read ${prefix ? 'all of ' : ''}${keys}. Enter a longer prefix.`
+        toast('isDenied' in error ? `You may not read ${prefix ? 'all of ' : ''}${keys}. Enter a longer prefix.`
             : explain(error, request).message, /** @type {any} */ ({tone: 'bad'}));
         return;
     }
