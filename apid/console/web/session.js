@@ -35,6 +35,10 @@ class Session extends EventTarget {
         super();
         this.#enterUrl();
         addEventListener('popstate', () => this.isClosed ? location.reload() : this.#enterUrl());
+        /* Firefox clears the state without a popstate event if a link leads to the current URL. */
+        window.navigation?.addEventListener('currententrychange', () => setTimeout(() => {
+            if (history.state === null && !this.isClosed) this.#enterUrl();
+        }));
         addEventListener('pageshow', () => {
             /* The Back button can revive a page whose session has ended in a later page. */
             if (this.isClosed || sessionStorage.getItem('token') !== this.token) this.#close();
