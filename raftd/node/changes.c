@@ -90,7 +90,7 @@ static void planned(void *ctx, struct ms_member_wait wait, node_id released)
     struct raftd_changes *changes = ctx;
 
     member_reports_set_wait(changes->reports, wait);
-    departures_respond(changes->departures, wait.reason, released);
+    departures_respond(changes->departures, (enum ms_wait)wait.reason, released);
 }
 
 static void advertised(void *ctx, node_id id, struct member_context *out)

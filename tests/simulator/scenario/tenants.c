@@ -40,8 +40,16 @@ static struct tenant {
     int64_t lease; /* The last one that it has asked for. */
     bool exists;
 } tenants[TENANTS] = {
-    [GREEDY] = {"greedy", "/greedy/", 2 * QUOTA_KEYS, QUOTA_BYTES / 3, QUOTA_LEASES},
-    [MODEST] = {"modest", "/modest/", QUOTA_KEYS, QUOTA_BYTES / QUOTA_KEYS / 2, 1000},
+    [GREEDY] = {.name = "greedy",
+                .prefix = "/greedy/",
+                .keys = 2 * QUOTA_KEYS,
+                .value_bytes_max = QUOTA_BYTES / 3,
+                .quota_leases = QUOTA_LEASES},
+    [MODEST] = {.name = "modest",
+                .prefix = "/modest/",
+                .keys = QUOTA_KEYS,
+                .value_bytes_max = QUOTA_BYTES / QUOTA_KEYS / 2,
+                .quota_leases = 1000},
 };
 
 static unsigned recounts;

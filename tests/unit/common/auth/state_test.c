@@ -178,7 +178,8 @@ static uint32_t readable(struct ms_auth *state)
     for (unsigned bit = 0; bit < 24; bit++) {
         const struct ms_auth_row *user =
             ms_auth_find(state, MS_AUTH_ADD_USER, text(names[bit / 8]));
-        const struct ms_op op = {.kind = MS_OP_RANGE, .range = {text(names[bit % 8]).data, 1}};
+        const struct ms_op op = {.kind = MS_OP_RANGE,
+                                 .range = {.key = text(names[bit % 8]).data, .key_bytes = 1}};
         struct ms_auth_decision decision;
 
         if (user != NULL &&
