@@ -214,6 +214,25 @@ class OneNode(EventsCase):
         self.ctl("put", "/a", "2")
         self.assertEqual([event["cause"] for event in self.events(self.node, "--kind=node,alarm")], ["started"])
 
+    def test_membership_requests_name_the_client_for_root_only(self):
+        self.enable()
+        self.call("auth/user/add", "root:root-secret", name="app", password="secret")
+        first, second = (f"http://127.0.0.1:{port}" for port in free_ports(2))
+        for number, source in ("4", f"--socket={self.node.socket}"), ("5", "--user=root:root-secret"):
+            self.ctl(source, "member", "add", number, first, "--learner")
+            self.ctl(source, "member", "update", number, second)
+            self.ctl(source, "member", "remove", number)
+        local, remote = f"client uid {os.getuid()} on the admin socket", "client root@127.0.0.1"
+        self.assertEqual([event["message"] for event in self.events(self.node, "--kind=request")], [
+            f"{local} asked to add member 4 as a learner; the new peer URL is {first}",
+            f"{local} asked to move member 4; the new peer URL is {second}",
+            f"{local} asked to remove member 4",
+            f"{remote} asked to add member 5 as a learner; the new peer URL is {first}",
+            f"{remote} asked to move member 5; the new peer URL is {second}",
+            f"{remote} asked to remove member 5"])
+        self.call("admin/events", "app:secret", status=403, kinds=["request"])
+        self.assertNotIn("request", [event["kind"] for event in self.call("admin/events", "app:secret")["events"]])
+
     def test_filters(self):
         self.wait_for(self.node, kind="cluster_version")
         first, = self.events(self.node, "--kind=node")
