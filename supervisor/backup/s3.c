@@ -394,6 +394,11 @@ int s3_find(struct s3 *s3, const char *url, struct ms_err *err)
     return strcmp(s3->http.code, ARCHIVED_CODE) == 0 ? MS_OK : rc;
 }
 
+bool s3_is_unresponsive(const struct s3 *s3)
+{
+    return s3->http.is_patient && s3->http.fetch.status == 0;
+}
+
 int s3_download(struct s3 *s3, const char *url, int fd, struct ms_err *err)
 {
     uint64_t size_bytes = 0;

@@ -38,6 +38,9 @@ int s3_list(struct s3 *s3, const char *prefix, s3_visitor *visit, void *ctx, str
 /* Returns MS_OK if the object exists, and MS_ENOENT if it does not. */
 int s3_find(struct s3 *s3, const char *url, struct ms_err *err);
 
+/* Returns true if a request has timed out, and the last one got no response. */
+bool s3_is_unresponsive(const struct s3 *s3);
+
 /* Copies an object to the start of the file `fd`. A failure repeats only the current part. */
 int s3_download(struct s3 *s3, const char *url, int fd, struct ms_err *err);
 

@@ -48,13 +48,18 @@ class Transfers(S3Case):
             exchange.headers.replace_header("X-Amz-Date", "20200101T000000Z")
             exchange.forward()
 
+        def hang(exchange):
+            unanswered.append(exchange.path)
+            exchange.hang()
+
+        unanswered = []
         cases = [("bucket", {"AWS_ACCESS_KEY_ID": "wrong"}, "check the credentials"),
                  ("bucket", {"AWS_SECRET_ACCESS_KEY": "wrong"}, "check the secret access key"),
                  ("bucket", {"AWS_ACCESS_KEY_ID": ""}, "no credentials"),
                  ("missing", {}, "create the bucket"),
                  *(("bucket", {"AWS_ENDPOINT_URL": self.listen(fault)}, text) for fault, text in (
                      (skew, "the server's time" if SERVER == "rclone" else "set this machine's clock"),
-                     (Exchange.hang, "does not respond"),
+                     (hang, "does not respond"),
                      (Exchange.throttle, "SlowDown"), (Exchange.cut, "transfer closed|Empty reply|bytes missing")))]
         running = [(self.spawn(CTL, *command, f"s3://{bucket}/{number}", **env), text)
                    for number, (bucket, env, text) in enumerate(cases)
@@ -63,6 +68,8 @@ class Transfers(S3Case):
             self.assertEqual(process.wait(2 * TIMEOUT_S), FAILED, process.args)
             self.assertRegex((process.stdout.read() + os.pread(process.log.fileno(), 9999, 0)).decode(), text)
         self.assertEqual(list(self.path(".").glob("new*")), [])
+        # Each of the four commands gives up after its second timeout.
+        self.assertLessEqual(len(unanswered), 4 * 2, unanswered)
 
     def test_an_interrupted_upload_leaves_nothing(self):
         def serve(exchange):

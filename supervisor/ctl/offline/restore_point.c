@@ -47,7 +47,7 @@ int restore_point_list(struct restore_source_env *env, const char *path, struct 
         if (rc == MS_OK) {
             return MS_OK;
         }
-        if (rc == MS_EAGAIN) {
+        if (rc == MS_EAGAIN || s3_is_unresponsive(dir->s3)) {
             goto out;
         }
     }
