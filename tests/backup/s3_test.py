@@ -49,10 +49,10 @@ class Transfers(S3Case):
             exchange.forward()
 
         def hang(exchange):
-            unanswered.append(exchange.path)
+            stalled.append(exchange.path)
             exchange.hang()
 
-        unanswered = []
+        stalled = []
         cases = [("bucket", {"AWS_ACCESS_KEY_ID": "wrong"}, "check the credentials"),
                  ("bucket", {"AWS_SECRET_ACCESS_KEY": "wrong"}, "check the secret access key"),
                  ("bucket", {"AWS_ACCESS_KEY_ID": ""}, "no credentials"),
@@ -69,7 +69,7 @@ class Transfers(S3Case):
             self.assertRegex((process.stdout.read() + os.pread(process.log.fileno(), 9999, 0)).decode(), text)
         self.assertEqual(list(self.path(".").glob("new*")), [])
         # Each of the four commands gives up after its second timeout.
-        self.assertLessEqual(len(unanswered), 4 * 2, unanswered)
+        self.assertLessEqual(len(stalled), 4 * 2, stalled)
 
     def test_an_interrupted_upload_leaves_nothing(self):
         def serve(exchange):
