@@ -21,7 +21,8 @@ bool ms_kubernetes_is_object(struct ms_bytes value);
 
 /*
  * Writes all fields in the style of YAML, and returns the length. Returns 0 if the value is not
- * such an object, or is malformed. capacity_bytes must be at least 4.
+ * such an object, or is malformed. capacity_bytes must be at least 4. Different objects get
+ * different texts, unless they are encrypted: what is left out is followed by a hash.
  */
 size_t ms_kubernetes_describe(struct ms_bytes value, char *dst, size_t capacity_bytes);
 

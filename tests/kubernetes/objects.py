@@ -42,7 +42,8 @@ def expected_lines(item):
     yield from (f"{name}: {item[name]}" for name in ("apiVersion", "kind"))
     yield from (f"  {name}: {meta[name]}" for name in
                 ("name", "namespace", "uid", "generation", "creationTimestamp", "deletionTimestamp") if name in meta)
-    yield from (f"    {name}: {value or chr(34) * 2}" for name, value in meta.get("labels", {}).items())
+    yield from (f"    {name}: {value if value.strip('-0123456789') else json.dumps(value)}"
+                for name, value in meta.get("labels", {}).items())
     yield from (f"    - {owner['kind']}/{owner['name']} (controller, uid {owner['uid']})"
                 for owner in meta.get("ownerReferences", []))
     yield from (f"    - {name}" for name in meta.get("finalizers", []))
@@ -76,4 +77,17 @@ def other_fields_and_formats():
     return "a ConfigMap's file, an encrypted Secret, JSON output and a preview"
 
 
-main(startup, metadata_is_that_of_kubectl, other_fields_and_formats)
+def empty_fields_show():
+    web = {"matchLabels": {"app": "web"}}
+    rules = [[], [{}], [{"from": [{"podSelector": web}]}], [{"from": [{"podSelector": web, "namespaceSelector": {}}]}]]
+    texts = set()
+    for number, ingress in enumerate(rules):
+        api.call("POST", "/apis/networking.k8s.io/v1/namespaces/shop/networkpolicies",
+                 {"metadata": {"name": f"p{number}"}, "spec": {"podSelector": {}, "ingress": ingress}})
+        shown = ctl("get", "-otable", f"/registry/networkpolicies/shop/p{number}")
+        texts.add(shown[shown.index("\n2:\n"):shown.index("metadata.managedFields")])
+    assert len(texts) == len(rules), texts
+    return "policies that differ only in empty fields read differently"
+
+
+main(startup, metadata_is_that_of_kubectl, other_fields_and_formats, empty_fields_show)
