@@ -82,9 +82,10 @@ const struct ctl_command ctl_commands[] = {
      "print each change, or run a command for it",
      "No change is missed or repeated if a node fails. COMMAND receives the value on\nstandard "
      "input, and the environment variables METASTORECTL_EVENT (put or\ndelete), "
-     "METASTORECTL_KEY and METASTORECTL_REVISION. If COMMAND fails, the watch\nstops and exits "
-     "with the status of COMMAND.\n  metastorectl watch /config/nginx/ -- systemctl reload "
-     "nginx\n",
+     "METASTORECTL_KEY (with \\x00 for a zero byte), METASTORECTL_KEY_BASE64\n"
+     "and METASTORECTL_REVISION. If COMMAND fails, the watch stops and exits with the\n"
+     "status of COMMAND.\n"
+     "  metastorectl watch /config/nginx/ -- systemctl reload nginx\n",
      .run_data = ctl_watch},
     {{"history", NULL, 1, 1, "history KEY", .options = OPTIONS_DATA},
      "list a key's versions and deletions, oldest first",

@@ -2,7 +2,7 @@
 import os
 import re
 
-from fixture import COMPACTED, CONDITION, CTL, FAILED, NOT_FOUND, USAGE, NodeCase, as_export
+from fixture import COMPACTED, CONDITION, CTL, FAILED, NOT_FOUND, USAGE, NodeCase, as_export, b64
 
 
 class Keys(NodeCase):
@@ -94,6 +94,21 @@ class Keys(NodeCase):
         self.assertEqual(self.json("watch", "/a", "--exact", "--since=1", "--limit=2")[1],
                          {"event": "delete", "key": "/a", "mod_revision": 4})
         self.ctl("watch", "/", "--since=1", "--", "sh", "-c", "exit 42", status=42)
+
+    def test_watch_runs_its_command_for_every_key_and_value(self):
+        pairs = [("/a\0b", "\0" * 1_000_000), ("/" + "\0" * 8191, "v"), ("/empty", "")]
+        self.ctl("import", stdin=as_export(pairs))
+        script = 'printf "%s %s %s\\n" "$METASTORECTL_KEY" "$METASTORECTL_KEY_BASE64" $(wc -c)'
+        shown = self.ctl("watch", "/", "--since=1", "--limit=3", "--", "sh", "-c", script, stdin="not a value")
+        self.assertCountEqual([line.split() for line in shown.splitlines()],
+                              [[key.replace("\0", "\\x00"), b64(key), str(len(value))] for key, value in pairs])
+
+    def test_the_children_of_a_command_die_with_the_watch(self):
+        self.ctl("put", "/a", "1")
+        watch = self.spawn(CTL, "watch", "/", "--since=1", "--", "sh", "-c", "sleep 600 & echo in; wait")
+        watch.line()
+        watch.stop()
+        self.assertEqual(watch.line(), "")
 
     def test_leases(self):
         lease = self.raw("lease", "grant", "600")

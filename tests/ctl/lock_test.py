@@ -5,7 +5,10 @@ import signal
 import subprocess
 import sys
 
-from fixture import CONDITION, CTL, LOST, NOT_FOUND, NodeCase, Process, needs_etcd
+from fixture import CONDITION, CTL, LOST, NOT_FOUND, NodeCase, Process, needs_etcd, until
+
+# Its children are in its process group, in another group and in another session. All hold its standard output.
+FAMILY = "sleep 600 & timeout 600 sleep 600 & setsid sh -c 'echo $METASTORECTL_KEY $0; exec sleep 600' $PPID & wait"
 
 
 class Locks(NodeCase):
@@ -72,10 +75,7 @@ class Locks(NodeCase):
             self.check_held_until_the_last_process_exits(int(number), subprocess.DEVNULL)
 
     def test_lock_is_held_until_the_descendants_are_gone_on_a_terminal(self):
-        ours, theirs = pty.openpty()
-        self.addCleanup(os.close, ours)
-        self.addCleanup(os.close, theirs)
-        self.check_held_until_the_last_process_exits(int(signal.SIGUSR2), theirs)
+        self.check_held_until_the_last_process_exits(int(signal.SIGUSR2), self.open_terminal()[1])
 
     def test_the_children_of_the_command_die_with_the_holder(self):
         holder = self.spawn(CTL, "lock", "name", "--", "sh", "-c", "cat; true")
@@ -83,6 +83,46 @@ class Locks(NodeCase):
         holder.line()
         holder.kill()
         self.assertEqual(holder.line(), "")
+
+    def open_terminal(self):
+        ours, theirs = pty.openpty()
+        self.addCleanup(os.close, ours)
+        self.addCleanup(os.close, theirs)
+        return ours, theirs
+
+    def start_on(self, stdin, *command):
+        process = self.enterContext(Process(command, bufsize=0, stdin=stdin, stdout=subprocess.PIPE, env=self.env))
+        self.addCleanup(self.kill, process)
+        return process
+
+    def test_no_process_outlives_the_lock(self):
+        for stdin in subprocess.DEVNULL, self.open_terminal()[1]:
+            for number, fault in enumerate(("the holder is killed", "the keeper is killed", "the lock is lost")):
+                with self.subTest(fault, stdin=stdin):
+                    holder = self.start_on(stdin, CTL, "lock", f"name{stdin}-{number}", "--", "sh", "-c", FAMILY)
+                    key, keeper = holder.line().split()
+                    (holder.kill, lambda: os.kill(int(keeper), signal.SIGKILL), lambda: self.ctl("del", key))[number]()
+                    self.assertEqual(holder.line(), "")
+                    self.assertEqual(holder.status(), (-signal.SIGKILL, 128 + signal.SIGKILL, LOST)[number])
+
+    def test_a_daemon_outlives_a_command_that_ends_by_itself(self):
+        holder = self.spawn(CTL, "lock", "name", "--", "sh", "-c", "exec 3<&0; setsid cat <&3 &")
+        self.assertEqual(holder.status(), 0)
+        holder.stdin.write(b"alive\n")
+        self.assertEqual(holder.line(), "alive")
+
+    def test_a_command_reads_the_terminal_and_obeys_its_keys(self):
+        ours, theirs = self.open_terminal()
+        shell = self.start_on(theirs, "setsid", "--ctty", "bash", "--norc", "+o", "history", "-ic",
+                              '"$0" lock name -- sh -c "echo in; exec cat"; echo $?; fg >/dev/null', CTL)
+        self.assertEqual(shell.line(), "in")
+        os.write(ours, b"\x1a")
+        self.assertEqual(shell.line(), str(128 + signal.SIGTSTP))
+        os.write(ours, b"resumed\n")
+        self.assertEqual(shell.line(), "resumed")
+        os.write(ours, b"\x03")
+        self.assertEqual(shell.line(), "")
+        until(lambda: self.ctl("list") == "", "the release of the lock")
 
     def test_the_holder_cannot_be_suspended_without_its_command(self):
         # The kernel ignores SIGTSTP in an orphaned process group, so give the holder a group below this process.

@@ -11,9 +11,9 @@
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
+#include "common/base/base64.h"
 #include "common/os/file.h"
 #include "supervisor/ctl/cli/exits.h"
 
@@ -25,8 +25,33 @@ static bool set_input(const struct child_options *options)
 {
     const int fd = memfd_create("value", MFD_CLOEXEC);
 
-    return fd >= 0 && ms_file_write_at(fd, options->input, options->input_bytes, 0) &&
+    return fd >= 0 && ms_file_write_at(fd, options->input->data, options->input->len_bytes, 0) &&
            dup2(fd, STDIN_FILENO) >= 0;
+}
+
+/*
+ * A variable ends at a zero byte. Such a byte is escaped, because a key that is cut short or
+ * missing could make a script act on another key.
+ */
+static bool set_key(struct ms_bytes key)
+{
+    char *text = calloc(strlen("\\x00") * key.len_bytes + 1, 1);
+    char *base64 = calloc(MS_BASE64_ENCODED_BYTES(key.len_bytes) + 1, 1);
+    bool is_set = false;
+
+    if (text != NULL && base64 != NULL) {
+        char *end = text;
+
+        for (size_t i = 0; i < key.len_bytes; i++) {
+            end = key.data[i] == 0 ? stpcpy(end, "\\x00") : mempcpy(end, &key.data[i], 1);
+        }
+        (void)ms_base64_encode(key.data, key.len_bytes, base64);
+        is_set = setenv("METASTORECTL_KEY", text, 1) == 0 &&
+                 setenv("METASTORECTL_KEY_BASE64", base64, 1) == 0;
+    }
+    free(text);
+    free(base64);
+    return is_set;
 }
 
 static bool set_variables(const struct child_options *options)
@@ -34,8 +59,7 @@ static bool set_variables(const struct child_options *options)
     char revision[sizeof("18446744073709551615")];
 
     (void)snprintf(revision, sizeof(revision), "%" PRIu64, options->revision);
-    return setenv("METASTORECTL_EVENT", options->event, 1) == 0 &&
-           setenv("METASTORECTL_KEY", options->key, 1) == 0 &&
+    return setenv("METASTORECTL_EVENT", options->event, 1) == 0 && set_key(options->key) &&
            setenv("METASTORECTL_REVISION", revision, 1) == 0;
 }
 
@@ -46,14 +70,15 @@ static bool wait_for_start(int start_fd)
     return TEMP_FAILURE_RETRY(eventfd_read(start_fd, &count)) == 0;
 }
 
-[[noreturn]] static void become_program(const struct child_options *options, pid_t parent)
+[[noreturn]] static void become_program(const struct child_options *options, int start_fd,
+                                        pid_t parent)
 {
     sigset_t none;
     int saved_errno;
 
     /*
-     * Undo the signal settings made by ctl_signals_open(). These calls cannot fail with valid
-     * arguments.
+     * Undo the signal settings of ctl_signals_open() and the keeper. These calls cannot fail with
+     * valid arguments.
      */
     (void)sigemptyset(&none);
     (void)sigprocmask(SIG_SETMASK, &none, NULL);
@@ -62,7 +87,7 @@ static bool wait_for_start(int start_fd)
     if (prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == parent &&
         (!options->new_process_group || setpgid(0, 0) == 0) &&
         (options->input == NULL || set_input(options)) && set_variables(options) &&
-        (options->start_fd == NULL || wait_for_start(*options->start_fd))) {
+        wait_for_start(start_fd)) {
         (void)execvp(options->argv[0], options->argv);
     }
     saved_errno = errno;
@@ -71,60 +96,19 @@ static bool wait_for_start(int start_fd)
     _exit(saved_errno == ENOENT ? EXIT_NO_PROGRAM : EXIT_CANNOT_EXECUTE);
 }
 
-int child_start(struct child *child, const struct child_options *options, struct ms_err *err)
+pid_t child_start(const struct child_options *options, int start_fd)
 {
     const pid_t parent = getpid();
-    pid_t pid;
+    const pid_t pid = fork();
 
-    /*
-     * Restore the default SIGCHLD action. If this process inherited SIGCHLD as ignored, the kernel
-     * would discard the child's exit status.
-     */
-    (void)signal(SIGCHLD, SIG_DFL);
-    pid = fork();
-    if (pid < 0) {
-        return ms_err_set(err, MS_EIO, errno, "cannot start %s", options->argv[0]);
-    }
     if (pid == 0) {
-        become_program(options, parent);
+        become_program(options, start_fd, parent);
     }
-    if (options->new_process_group) {
-        /*
-         * Ignore the result. setpgid() fails only if the child has already set its own process
-         * group, and then nothing is left to do.
-         */
+    if (pid > 0 && options->new_process_group) {
+        /* The child does the same, so that the group exists whichever process runs first. */
         (void)setpgid(pid, pid);
     }
-    *child = (struct child){.pid = pid};
-    return MS_OK;
-}
-
-void child_set_reaped(struct child *child, int wait_status)
-{
-    child->pid = 0;
-    child->status =
-        WIFEXITED(wait_status) ? WEXITSTATUS(wait_status) : EXIT_OF_SIGNAL(WTERMSIG(wait_status));
-}
-
-bool child_is_running(const struct child *child)
-{
-    siginfo_t info = {0};
-
-    return waitid(P_PID, (id_t)child->pid, &info, WEXITED | WNOHANG | WNOWAIT) == 0 &&
-           info.si_pid == 0;
-}
-
-int child_reap(struct child *child, struct ms_err *err)
-{
-    const pid_t pid = child->pid;
-    int status;
-
-    child->pid = 0;
-    if (TEMP_FAILURE_RETRY(waitpid(pid, &status, 0)) < 0) {
-        return ms_err_set(err, MS_EIO, errno, "cannot wait for process %d", pid);
-    }
-    child_set_reaped(child, status);
-    return MS_OK;
+    return pid;
 }
 
 static bool is_executable(const char *path)

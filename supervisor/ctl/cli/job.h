@@ -1,48 +1,43 @@
 /*
- * Job: a child process together with its descendants in the same process group. A descendant that
- * leaves the group, such as a daemon, is no longer part of the job.
+ * Runs the program given after "--", so that none of its processes outlives metastorectl.
  *
- * A job normally has its own process group, which is killed if metastorectl dies. A job that must
- * read from the terminal shares metastorectl's group instead.
- *
- * Orphaned descendants become children of metastorectl, so metastorectl can tell when the job's
- * last process has exited.
+ * The program's parent is the *keeper*, a subreaper in a session of its own. Every process that the
+ * program starts thus remains a descendant of the keeper, whatever its process group. The keeper
+ * kills them all if metastorectl dies, and metastorectl kills them all if the keeper dies. If the
+ * job ends by itself, a daemon that it has started keeps running.
  */
 #ifndef METASTORE_SUPERVISOR_CTL_CLI_JOB_H
 #define METASTORE_SUPERVISOR_CTL_CLI_JOB_H
 
 #include "supervisor/ctl/cli/child.h"
 
+/* A zeroed struct is a job that has not been started. */
 struct job {
-    struct child child;
-    pid_t group; /* The job's own process group, or 0 if it shares metastorectl's group. */
-    /*
-     * Pid of the guard process, which kills the job's process group if metastorectl dies. 0 if
-     * there is no guard.
-     */
-    pid_t guard;
-    bool is_gone;
+    pid_t keeper; /* 0 unless the keeper is running. */
+    int order_fd; /* Valid while the keeper is running. */
+    pid_t pid;    /* Of the program. 0 unless the job is running. */
+    int status; /* Once the job has ended, the program's exit status as a shell would report it. */
 };
 
 /*
- * Starts the job. On MS_OK, the caller must call job_fini() after all of the job's processes have
- * exited.
+ * Starts the job. Returns MS_EIO if no process can be created. If the program cannot be executed,
+ * the job prints the error and ends with status 126 or 127.
  */
 int job_start(struct job *job, const struct child_options *options, struct ms_err *err);
 
-/* Sends a signal to all processes of the job. Does nothing if they have all exited. */
+/* Sends a signal to the program and to its descendants in its process group. */
 void job_signal(const struct job *job, int number);
 
 /*
- * Reaps the job's processes that have exited. Returns true if no process is left, in which case
- * job->child.status is valid. Never blocks.
+ * Sends SIGTERM or SIGKILL to all processes that the program has started, including daemons. The
+ * job then ends only when all of them have exited.
  */
+void job_stop(const struct job *job, int number);
+
+/* Returns true if the job is not running. Never blocks, unless the keeper has been killed. */
 bool job_is_gone(struct job *job);
 
-/*
- * Stops the guard process. The guard's task is to kill the job's process group when metastorectl
- * exits.
- */
-void job_fini(struct job *job);
+/* Waits until the job has ended. */
+void job_wait(struct job *job);
 
 #endif

@@ -59,7 +59,7 @@ static int check_fence(struct takeover *takeover, struct ms_err *err)
 static bool lacks_evidence(const struct takeover *takeover)
 {
     return takeover->shutdown.missing_count > 0 &&
-           (!takeover->has_program_run || takeover->program.child.status != 0 ||
+           (!takeover->has_program_run || takeover->program.status != 0 ||
             takeover_has_word(takeover, TAKEOVER_FILTERED));
 }
 
@@ -101,7 +101,7 @@ static int start_program(struct takeover *takeover, struct ms_err *err)
 {
     const struct child_options options = {.argv = takeover->follower.ctx->arguments->program,
                                           .event = "drained",
-                                          .key = "",
+                                          .key = MS_BYTES_LITERAL(""),
                                           .revision = takeover->sink->position.revision};
 
     if (options.argv == NULL && takeover->fence.is_etcd) {
@@ -111,19 +111,14 @@ static int start_program(struct takeover *takeover, struct ms_err *err)
     return options.argv != NULL ? job_start(&takeover->program, &options, err) : MS_OK;
 }
 
-static int reap_program(struct takeover *takeover, struct ms_err *err)
+static void reap_program(struct takeover *takeover)
 {
-    struct child *program = &takeover->program.child;
+    struct job *program = &takeover->program;
 
-    if (program->pid == 0 || child_is_running(program)) {
-        return MS_OK;
-    }
-    MS_TRY(child_reap(program, err));
-    if (program->status != 0) {
+    if (program->pid != 0 && job_is_gone(program) && program->status != 0) {
         (void)fprintf(stderr, "warning: %s exited with status %d\n",
                       takeover->follower.ctx->arguments->program[0], program->status);
     }
-    return MS_OK;
 }
 
 /* Says what the takeover has been waiting for. Fails if only the operator can end the wait. */
@@ -131,11 +126,11 @@ static int explain_wait(const struct takeover *takeover, struct ms_err *err)
 {
     const struct shutdown *shutdown = &takeover->shutdown;
 
-    if (takeover->program.child.pid != 0) {
+    if (takeover->program.pid != 0) {
         (void)fprintf(
             stderr,
             "waiting for the stop command %s (pid %d) to exit; neither cluster accepts writes\n",
-            takeover->follower.ctx->arguments->program[0], (int)takeover->program.child.pid);
+            takeover->follower.ctx->arguments->program[0], (int)takeover->program.pid);
     } else if (shutdown->state == SHUTDOWN_RUNNING) {
         (void)fprintf(stderr, "waiting for the member at %s to stop\n", shutdown->example);
     } else {
@@ -159,14 +154,14 @@ static int run_until_stopped(struct takeover *takeover, struct ms_err *err)
     MS_TRY(start_program(takeover, err));
     for (;;) {
         const enum shutdown_state state = takeover->shutdown.state;
-        const pid_t pid = takeover->program.child.pid;
+        const pid_t pid = takeover->program.pid;
 
-        MS_TRY(reap_program(takeover, err));
+        reap_program(takeover);
         MS_TRY(survey(takeover, err));
-        if (takeover->program.child.pid == 0 && takeover->shutdown.state <= enough) {
+        if (takeover->program.pid == 0 && takeover->shutdown.state <= enough) {
             return MS_OK;
         }
-        if (state != takeover->shutdown.state || pid != takeover->program.child.pid) {
+        if (state != takeover->shutdown.state || pid != takeover->program.pid) {
             since = ms_clock_now();
         } else if (client_has_passed(ms_clock_add_ms(since, timeout_ms))) {
             since = ms_clock_now();

@@ -24,12 +24,6 @@
 
 #define DEFAULT_TTL_S 10
 
-/*
- * Interval for polling whether the program that runs under the lock has exited. Polling is needed
- * because the program can start other processes, and metastorectl gets no SIGCHLD when those exit.
- */
-#define JOB_POLL_MS 100
-
 /* ---- acquiring and holding ------------------------------------------------------------------- */
 
 static int acquire(struct command_context *ctx, struct client_mutex *mutex, struct ms_err *err)
@@ -90,11 +84,6 @@ static int hold_without_program(struct command_context *ctx, struct client_mutex
     return hold_until(mutex, CLIENT_NEVER, &number, err);
 }
 
-static struct ms_instant next_job_poll(void)
-{
-    return ms_clock_add_ms(ms_clock_now(), JOB_POLL_MS);
-}
-
 /*
  * Waits until all processes of the job have exited or the time `until` is reached. Signals that
  * arrive in the meantime are discarded.
@@ -102,7 +91,7 @@ static struct ms_instant next_job_poll(void)
 static void await_job(const struct client *client, struct job *job, struct ms_instant until)
 {
     while (!job_is_gone(job) && !client_has_passed(until)) {
-        if (client_pause(client, client_earlier(until, next_job_poll()), NULL) == MS_EINTR) {
+        if (client_pause(client, until, NULL) == MS_EINTR) {
             (void)ctl_signals_read(client->interrupt_fd);
         }
     }
@@ -110,9 +99,9 @@ static void await_job(const struct client *client, struct job *job, struct ms_in
 
 static void stop_job(const struct client_mutex *mutex, struct job *job)
 {
-    job_signal(job, SIGTERM);
+    job_stop(job, SIGTERM);
     await_job(mutex->client, job, mutex->lease.expires_at);
-    job_signal(job, SIGKILL);
+    job_stop(job, SIGKILL);
     await_job(mutex->client, job, CLIENT_NEVER);
 }
 
@@ -122,7 +111,7 @@ static int hold_for_program(struct command_context *ctx, struct client_mutex *mu
     const struct child_options options = {
         .argv = ctx->arguments->program,
         .event = ctx->arguments->syntax->name,
-        .key = mutex->key,
+        .key = ms_bytes_of_text(mutex->key),
         .revision = mutex->revision,
         /*
          * Give the child its own process group, unless standard input is a terminal. Only the
@@ -130,6 +119,7 @@ static int hold_for_program(struct command_context *ctx, struct client_mutex *mu
          * process's group.
          */
         .new_process_group = isatty(STDIN_FILENO) != 1,
+        .awaits_group = true,
     };
     struct job job;
     int rc = MS_OK;
@@ -139,7 +129,7 @@ static int hold_for_program(struct command_context *ctx, struct client_mutex *mu
     while (!job_is_gone(&job)) {
         int number;
 
-        rc = hold_until(mutex, job.child.pid != 0 ? CLIENT_NEVER : next_job_poll(), &number, err);
+        rc = hold_until(mutex, CLIENT_NEVER, &number, err);
         if (rc != MS_OK) {
             stop_job(mutex, &job);
             break;
@@ -148,8 +138,7 @@ static int hold_for_program(struct command_context *ctx, struct client_mutex *mu
             job_signal(&job, number);
         }
     }
-    job_fini(&job);
-    ctx->exit_status = job.child.status;
+    ctx->exit_status = job.status;
     MS_TRY(rc);
     /*
      * Report an error if the lease has expired, because the program may have run without the lock.

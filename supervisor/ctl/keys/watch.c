@@ -3,9 +3,8 @@
  */
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 
-#include "supervisor/ctl/cli/child.h"
+#include "supervisor/ctl/cli/job.h"
 #include "supervisor/ctl/client/message.h"
 #include "supervisor/ctl/client/watcher.h"
 #include "supervisor/ctl/keys/commands.h"
@@ -15,25 +14,15 @@ static int run_program(struct command_context *ctx, const struct record *change,
     const struct child_options options = {
         .argv = ctx->arguments->program,
         .event = change->is_deletion ? "delete" : "put",
-        .key = ms_bytes_chars(change->key),
+        .key = change->key,
         .revision = change->mod_revision,
-        .input = change->value.data,
-        .input_bytes = change->value.len_bytes,
+        .input = &change->value,
     };
-    struct child child = {0};
+    struct job job;
 
-    /*
-     * Skip a key that contains a NUL byte. The child program receives the key in an environment
-     * variable, which would be cut off at that byte.
-     */
-    if (strlen(ms_bytes_chars(change->key)) < change->key.len_bytes) {
-        (void)fprintf(stderr, "warning: revision %" PRIu64 ": a key with a zero byte is skipped\n",
-                      change->mod_revision);
-        return MS_OK;
-    }
-    MS_TRY(child_start(&child, &options, err));
-    MS_TRY(child_reap(&child, err));
-    ctx->exit_status = child.status;
+    MS_TRY(job_start(&job, &options, err));
+    job_wait(&job);
+    ctx->exit_status = job.status;
     return MS_OK;
 }
 
