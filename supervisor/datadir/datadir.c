@@ -167,6 +167,19 @@ static int write_identity(const struct datadir *datadir, const struct ms_config 
     return identity_store(config->node_dir, &identity, err);
 }
 
+static int compare_option(const struct ms_config *config, const char *name, const char *found,
+                          const char *wanted, struct ms_err *err)
+{
+    if (strcmp(found, wanted) == 0) {
+        return MS_OK;
+    }
+    return ms_err_set(err, MS_EINVAL, 0,
+                      "data dir %s was created with --%s %s, not %s; set --%s to %s, or switch "
+                      "with `metastorectl member replace`, or on a single node with "
+                      "`metastorectl restore`",
+                      config->node_dir, name, found, wanted, name, found);
+}
+
 static int compare_identity(const struct identity *found, const struct ms_config *config,
                             struct ms_err *err)
 {
@@ -175,23 +188,9 @@ static int compare_identity(const struct identity *found, const struct ms_config
                           "data dir %s belongs to --id %" PRIu64 ", not to --id %" PRIu64,
                           config->node_dir, found->id, config->id);
     }
-    if (strcmp(found->storage, storage_name(config->storage)) != 0) {
-        return ms_err_set(
-            err, MS_EINVAL, 0,
-            "data dir %s was created with --storage %s, not %s; "
-            "set --storage to %s, or run `metastorectl restore` with `--storage %s` to create a new data dir",
-            config->node_dir, found->storage, storage_name(config->storage), found->storage,
-            storage_name(config->storage));
-    }
-    if (strcmp(found->raft_log, raft_log_name(config->raft_log)) != 0) {
-        return ms_err_set(
-            err, MS_EINVAL, 0,
-            "data dir %s was created with --raft-log %s, not %s; "
-            "set --raft-log to %s, or run `metastorectl restore` with `--raft-log %s` to create a new data dir",
-            config->node_dir, found->raft_log, raft_log_name(config->raft_log), found->raft_log,
-            raft_log_name(config->raft_log));
-    }
-    return MS_OK;
+    MS_TRY(compare_option(config, "storage", found->storage, storage_name(config->storage), err));
+    return compare_option(config, "raft-log", found->raft_log, raft_log_name(config->raft_log),
+                          err);
 }
 
 /*
@@ -315,6 +314,29 @@ fail:
     return rc;
 }
 
+static int peek_identity(const char *node_dir, struct identity_files *out, struct ms_err *err)
+{
+    const int dir_fd = open(node_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int rc;
+
+    if (dir_fd < 0) {
+        return ms_err_set(err, errno == ENOENT ? MS_ENOENT : MS_EIO, errno,
+                          "cannot open data dir %s", node_dir);
+    }
+    rc = identity_load(dir_fd, node_dir, out, err);
+    (void)close(dir_fd);
+    return rc;
+}
+
+int datadir_check(const struct ms_config *config, struct ms_err *err)
+{
+    struct identity_files found;
+
+    MS_TRY(datadir_check_not_being_restored(config->node_dir, err));
+    MS_TRY(peek_identity(config->node_dir, &found, err));
+    return compare_identity(&found.identity, config, err);
+}
+
 /* Takes a shared lock for read-only access. Sets *out to -1 if there is no lock file. */
 static int share_lock(int dir_fd, const char *node_dir, int *out, struct ms_err *err)
 {
@@ -389,16 +411,9 @@ out:
 int datadir_peek(const char *node_dir, struct datadir_info *out, struct ms_err *err)
 {
     struct identity_files found;
-    const int dir_fd = open(node_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    int rc;
 
-    if (dir_fd < 0) {
-        return ms_err_set(err, MS_EIO, errno, "cannot open data dir %s", node_dir);
-    }
-    rc = identity_load(dir_fd, node_dir, &found, err);
-    (void)close(dir_fd);
     out->lock_fd = -1;
-    MS_TRY(rc);
+    MS_TRY(peek_identity(node_dir, &found, err));
     return interpret_identity(&found, node_dir, out, err);
 }
 

@@ -77,6 +77,12 @@ int datadir_check_not_being_restored(const char *node_dir, struct ms_err *err);
 int datadir_open(const struct ms_config *config, struct datadir *out, struct ms_err *err);
 
 /*
+ * Makes the checks of datadir_open() without locking or modifying anything. Returns MS_ENOENT if
+ * the directory has no identity yet.
+ */
+int datadir_check(const struct ms_config *config, struct ms_err *err);
+
+/*
  * Like datadir_open(), but for a restore: only creates and locks the directory. Create the identity
  * file with datadir_write_id().
  */

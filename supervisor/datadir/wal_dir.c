@@ -251,12 +251,12 @@ static int check_entry(const struct ms_config *config, const char *name, struct 
     return MS_OK;
 }
 
-int wal_dir_check_new(const struct ms_config *config, struct ms_err *err)
+static int check_new(const struct ms_config *config, struct ms_err *err)
 {
     char identity[PATH_BYTES];
     struct datadir_info copy;
     struct ms_dir dir;
-    int rc;
+    int rc = MS_OK;
 
     (void)snprintf(identity, sizeof(identity), "%s/" MS_IDENTITY_FILE_NAME, config->node_dir);
     if (config->wal_dir[0] == '\0' || faccessat(AT_FDCWD, identity, F_OK, AT_EACCESS) == 0 ||
@@ -267,12 +267,29 @@ int wal_dir_check_new(const struct ms_config *config, struct ms_err *err)
     if (dir.error == ENOENT) {
         return MS_OK;
     }
-    MS_TRY_GOTO(out, directories_create(config->node_dir, err)); /* realpath() needs it to exist. */
     while (ms_dir_next(&dir)) {
         MS_TRY_GOTO(out, check_entry(config, dir.name, err));
     }
 out:
     return ms_dir_close(&dir, rc, config->wal_dir, err);
+}
+
+static void name_link(const struct ms_config *config, char dst[static PATH_BYTES])
+{
+    (void)snprintf(dst, PATH_BYTES, "%s/%s", config->node_dir,
+                   config->raft_log == MS_RAFT_LOG_ROCKSDB ? MS_NODE_DIR_ROCKS_LOG
+                                                           : MS_NODE_DIR_WAL);
+}
+
+int wal_dir_check(const struct ms_config *config, struct ms_err *err)
+{
+    char link[PATH_BYTES];
+
+    name_link(config, link);
+    if (strncmp(config->wal_dir, link, strlen(link)) == 0 && config->wal_dir[strlen(link)] == '/') {
+        return ms_err_set(err, MS_EINVAL, 0, "--wal-dir must not be below %s", link);
+    }
+    return check_new(config, err);
 }
 
 void wal_dir_log_path(const struct ms_config *config, uint64_t data_id,
@@ -288,9 +305,7 @@ int wal_dir_link(struct datadir *datadir, const struct ms_config *config, struct
     wal_dir_log_path(config, datadir->data_id, paths.target);
     (void)snprintf(paths.temporary, sizeof(paths.temporary), "%s/metastore-%016" PRIx64 ".new",
                    paths.base, datadir->data_id);
-    (void)snprintf(paths.link, sizeof(paths.link), "%s/%s", config->node_dir,
-                   config->raft_log == MS_RAFT_LOG_ROCKSDB ? MS_NODE_DIR_ROCKS_LOG
-                                                           : MS_NODE_DIR_WAL);
+    name_link(config, paths.link);
     (void)snprintf(paths.old, sizeof(paths.old), "%s/" OLD_NAME, config->node_dir);
     MS_TRY(claim_linked_log(datadir, &paths, err));
     if (paths.base[0] == '\0') {
@@ -302,10 +317,6 @@ int wal_dir_link(struct datadir *datadir, const struct ms_config *config, struct
      */
     if (strcmp(paths.base, paths.link) == 0 || is_same_file(paths.base, paths.link)) {
         return MS_OK;
-    }
-    if (strncmp(paths.base, paths.link, strlen(paths.link)) == 0 &&
-        paths.base[strlen(paths.link)] == '/') {
-        return ms_err_set(err, MS_EINVAL, 0, "--wal-dir must not be below %s", paths.link);
     }
     if (!is_same_file(paths.link, paths.target)) {
         MS_TRY(move_log(&paths, datadir, err));

@@ -23,13 +23,15 @@ void wal_dir_log_path(const struct ms_config *config, uint64_t data_id,
                       char dst[static WAL_DIR_PATH_BYTES]);
 
 /*
- * Detects a data directory whose disk is probably not mounted. Call this before datadir_open()
- * creates the identity file.
+ * Checks --wal-dir, and modifies nothing. Call this before datadir_open() creates the identity
+ * file.
  *
- * Returns MS_EINVAL if the data directory is new, but --wal-dir holds a log of etcd or a log that
- * was last used with this data directory's path. Returns MS_EIO on failure.
+ * Returns MS_EINVAL if --wal-dir is below the log's usual place in the data directory. Also returns
+ * it if the data directory's disk is probably not mounted: the directory is new, but --wal-dir
+ * holds a log of etcd or a log that was last used with this directory's path. Returns MS_EIO on
+ * failure.
  */
-int wal_dir_check_new(const struct ms_config *config, struct ms_err *err);
+int wal_dir_check(const struct ms_config *config, struct ms_err *err);
 
 /*
  * Makes the data directory's link to the Raft log point into config->wal_dir, which is created if
@@ -38,7 +40,6 @@ int wal_dir_check_new(const struct ms_config *config, struct ms_err *err);
  * it is, and is still claimed and locked.
  *
  *   MS_ENOENT  The node has had a log, but it is in neither the data directory nor --wal-dir.
- *   MS_EINVAL  --wal-dir is below the log's usual place in the data directory.
  *   MS_EBUSY   A log belongs to another data directory.
  *   MS_EIO     Any other failure.
  */

@@ -452,13 +452,40 @@ int certificates_configure(struct certificates *certificates, const struct ms_co
     return load.rc;
 }
 
+static bool is_self_signed(const struct certificates *certificates, const struct ms_config *config)
+{
+    return certificates->role == MS_ROLE_APID ? api_is_self_signed(config)
+                                              : peer_is_self_signed(config);
+}
+
+int certificates_check(const struct certificates *certificates, const struct ms_config *config,
+                       struct ms_err *err)
+{
+    struct ms_tls_settings settings = {0};
+    struct certificates_load load;
+
+    if (certificates->bundle_fd >= 0 || is_self_signed(certificates, config)) {
+        return MS_OK;
+    }
+    MS_TRY(certificates->read_settings(config, &settings, err));
+    if (settings.paths[MS_TLS_CERT][0] == '\0' && settings.paths[MS_TLS_CLUSTER_KEY][0] == '\0') {
+        return MS_OK;
+    }
+    load_files(&settings, -1, &load);
+    if (load.rc == MS_OK) {
+        (void)close(load.bundle_fd);
+    }
+    *err = load.err;
+    /* With --user, a start reads the files as root, which this process no longer is. */
+    return load.err.sys_errno == EACCES && config->user[0] != '\0' ? MS_OK : load.rc;
+}
+
 int certificates_start(struct certificates *certificates, const struct ms_config *config,
                        const struct privileges_user *user, struct ms_err *err)
 {
     int rc;
 
-    if (certificates->role == MS_ROLE_APID ? api_is_self_signed(config)
-                                           : peer_is_self_signed(config)) {
+    if (is_self_signed(certificates, config)) {
         privileges_use_files_as(user);
     }
     rc = certificates_configure(certificates, config, err);

@@ -104,6 +104,10 @@ void certificates_init_peer(struct certificates *certificates, uv_loop_t *loop,
 int certificates_configure(struct certificates *certificates, const struct ms_config *config,
                            struct ms_err *err);
 
+/* If `config` turns TLS on, returns the error with which a start would reject its files. */
+int certificates_check(const struct certificates *certificates, const struct ms_config *config,
+                       struct ms_err *err);
+
 /*
  * Calls certificates_configure() at startup, before the supervisor switches to `user`. The files of
  * a self-signed certificate are stored in the data directory, which belongs to `user`, so they are

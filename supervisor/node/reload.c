@@ -10,6 +10,7 @@
 #include "supervisor/etcd/command.h"
 #include "supervisor/node/notify.h"
 #include "supervisor/node/private.h"
+#include "supervisor/start/rehearsal.h"
 
 /*
  * Time limit for a worker's response to RELOAD. This limit matters only for a worker that still
@@ -150,6 +151,43 @@ static void send_to_workers(struct supervisor *s)
     }
 }
 
+/* Loads the configuration as a start does, and returns the error that the start would have. */
+static int check_restart(const struct supervisor *s, struct ms_err *err)
+{
+    static struct etcd_command etcd; /* It is too large for the stack. */
+    const struct supervisor_options *options = s->options;
+    enum ms_config_action action;
+    struct ms_raft_status raft;
+    struct ms_config next;
+    const bool has_peers =
+        ms_status_page_read(s->status_page, true, &raft) == MS_OK && raft.member_count > 1;
+
+    MS_TRY(options->etcd != NULL ? etcd_command_load(&etcd, options->argc, options->argv,
+                                                     options->environment, &next, &action, err)
+                                 : ms_config_load(options->argc, options->argv,
+                                                  options->environment, &next, &action, err));
+    MS_TRY(rehearsal_run(&next, options->etcd != NULL, has_peers && !next.auto_membership, err));
+    MS_TRY(certificates_check(&s->api_certificates, &next, err));
+    return certificates_check(&s->peer_certificates, &next, err);
+}
+
+/* Updates s->config, unless the new configuration is invalid or a restart with it would fail. */
+static int reread(struct supervisor *s, char restart_only[static MS_CONFIG_NAMES_BYTES],
+                  struct ms_err *err)
+{
+    struct ms_config config = s->config;
+    struct ms_err cause = {0};
+
+    MS_TRY((s->options->etcd != NULL ? etcd_command_reload : ms_config_reload)(
+        s->options->argc, s->options->argv, s->options->environment, &config, restart_only, err));
+    if (restart_only[0] != '\0' && check_restart(s, &cause) != MS_OK) {
+        etcd_command_reword(s->options->etcd, &cause);
+        return ms_err_set(err, MS_EINVAL, 0, "a restart would fail: %s", cause.text);
+    }
+    s->config = config;
+    return MS_OK;
+}
+
 int reload_begin(struct supervisor *s, struct ms_err *err)
 {
     struct reload *reload = &s->reload;
@@ -167,8 +205,7 @@ int reload_begin(struct supervisor *s, struct ms_err *err)
         s->ready_pending = false; /* The end of this reload reports readiness. */
         service_status_log_failure(notify_reloading(&notify_err), &notify_err);
     }
-    rc = (s->options->etcd != NULL ? etcd_command_reload : ms_config_reload)(
-        s->options->argc, s->options->argv, s->options->environment, &s->config, restart_only, err);
+    rc = reread(s, restart_only, err);
     if (rc != MS_OK) {
         ms_log_err(MS_LOG_ERROR, "failed to reload the configuration", err);
         if (s->state == NODE_SERVING && !is_in_progress(reload)) {

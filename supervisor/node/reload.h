@@ -45,8 +45,9 @@ void reload_init(struct supervisor *s);
  * Rereads the configuration and sends it to all workers. On MS_OK, admin_on_reloaded() is called
  * when the reload completes, possibly before this function returns.
  *
- * Returns MS_EBUSY if the node is stopping. Errors from ms_config_reload() are logged and returned.
- * On error, the configuration is unchanged.
+ * Returns MS_EBUSY if the node is stopping. Errors from ms_config_reload() are logged and returned,
+ * as is MS_EINVAL if a restart with the new options would fail. On error, the configuration is
+ * unchanged.
  */
 int reload_begin(struct supervisor *s, struct ms_err *err);
 

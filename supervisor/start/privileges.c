@@ -22,6 +22,7 @@
 #include "common/os/file.h"
 #include "common/sandbox/paths.h"
 #include "common/sandbox/sandbox.h"
+#include "supervisor/datadir/directories.h"
 #include "supervisor/datadir/members_file.h"
 #include "supervisor/datadir/wal_dir.h"
 
@@ -190,7 +191,10 @@ static int create_dirs(const char *node_dir, const struct privileges_user *user,
 
 static int open_datadir(struct ms_config *config, struct datadir *out, struct ms_err *err)
 {
-    MS_TRY(wal_dir_check_new(config, err));
+    if (config->wal_dir[0] != '\0') {
+        MS_TRY(directories_create(config->node_dir, err)); /* The check compares its real path. */
+    }
+    MS_TRY(wal_dir_check(config, err));
     MS_TRY(datadir_open(config, out, err));
     members_file_repair(config->node_dir);
     MS_TRY(wal_dir_link(out, config, err));

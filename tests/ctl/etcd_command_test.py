@@ -215,7 +215,7 @@ class EtcdCommand(Case):
     def test_the_wrong_engine_is_reported_with_a_remedy(self):
         self.start_server(ETCD, *self.flags).stop()
         self.execute(ETCD, *self.flags, status=FAILED, METASTORE_STORAGE="rocksdb")
-        self.assertIn("set METASTORE_STORAGE to memory, or run `metastorectl restore` with `--storage rocksdb`",
+        self.assertIn("set METASTORE_STORAGE to memory, or switch with `metastorectl member replace`",
                       self.stderr)
 
     def test_etcd_files_are_never_served_or_modified(self):
