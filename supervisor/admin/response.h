@@ -18,8 +18,10 @@ char *admin_response_text(const char *text, const char *notices);
 /* Like admin_response_text(), but prefixes the response with "error: ". */
 char *admin_response_error(const char *text, const char *notices);
 
-/* Like admin_response_text(), for the result of `snapshot` or `backup`. */
-char *admin_response_snapshot(const struct ms_control_snapshot_taken *taken, bool json);
+/* Like admin_response_text(), for the result of `snapshot` or `backup`. In JSON, it names key_file
+ * unless that is "". */
+char *admin_response_snapshot(const struct ms_control_snapshot_taken *taken, bool json,
+                              const char *key_file);
 
 /*
  * Returns a new JSON value for a number that may be a member id: an integer up to

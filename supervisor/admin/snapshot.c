@@ -3,7 +3,8 @@
  * client.
  *
  * The supervisor never reads the snapshot. For `backup`, it attaches the snapshot's descriptor to
- * the first byte of the response (SCM_RIGHTS), and the client's backup job writes the file.
+ * the first byte of the response (SCM_RIGHTS), and the client's backup job writes the file. The
+ * response names the node's key file, and the key itself never leaves the supervisor.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -172,8 +173,12 @@ static bool send_first_byte(struct client *client, const char *response, int fd)
 static void send_descriptor(struct client *client, const struct ms_control_snapshot_taken *taken,
                             int fd)
 {
-    char *response = admin_response_snapshot(taken, client->request.json);
+    const struct admin *admin = client->admin;
+    char key_file[PATH_MAX];
+    char *response;
 
+    admin->actions.get_backup_key_file(admin->ctx, key_file);
+    response = admin_response_snapshot(taken, client->request.json, key_file);
     if (response != NULL) {
         if (send_first_byte(client, response, fd)) {
             memmove(response, response + 1, strlen(response));
@@ -193,7 +198,7 @@ void admin_on_snapshot_taken(struct admin *admin, const struct ms_control_snapsh
     if (client != NULL && client->request.kind == ADMIN_REQUEST_BACKUP) {
         send_descriptor(client, taken, fd);
     } else if (client != NULL) {
-        admin_reply(client, admin_response_snapshot(taken, client->request.json));
+        admin_reply(client, admin_response_snapshot(taken, client->request.json, ""));
     }
     (void)close(fd);
 }

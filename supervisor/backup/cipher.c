@@ -193,6 +193,16 @@ bool backup_is_encrypted(int fd)
            memcmp(magic, MAGIC, MAGIC_BYTES) == 0;
 }
 
+bool backup_has_key(int fd, const uint8_t key[static MS_CLUSTER_KEY_BYTES])
+{
+    uint8_t bytes[BACKUP_HEADER_BYTES];
+    struct ms_wire wire = ms_wire_reader(bytes, sizeof(bytes));
+    struct header header;
+
+    return ms_file_read_at(fd, bytes, sizeof(bytes), 0) == sizeof(bytes) &&
+           wire_header(&wire, &header, key);
+}
+
 /* Reads the next *len_bytes bytes, or fewer at the end of the file, and updates *len_bytes. */
 static int read_next(struct decoder *decoder, uint8_t *dst, size_t *len_bytes, struct ms_err *err)
 {

@@ -70,6 +70,9 @@ int backup_encoder_finish(struct backup_encoder *encoder, struct ms_err *err);
 /* Returns true if the regular file `fd` starts with the magic number of an encrypted backup. */
 bool backup_is_encrypted(int fd);
 
+/* Returns true if the regular file `fd` starts with the header of a backup that `key` encrypted. */
+bool backup_has_key(int fd, const uint8_t key[static MS_CLUSTER_KEY_BYTES]);
+
 /*
  * Passes the plaintext of the regular file `fd` to the sink. Every byte is authenticated before the
  * sink gets it, but only MS_OK shows that the file is complete. `name` is used in error messages.

@@ -63,21 +63,19 @@ static const char *format_source(const struct backup_helper_request *request, ui
     return dst;
 }
 
-/* Verifies a stored file, and describes it in *info. */
+/* Verifies a stored file, and describes it in verifier->info. */
 static int read_file(const struct backup_helper_request *request, const struct backup_dir *dir,
                      const struct backup_name *file, uint64_t previous_hash,
-                     struct ms_offline_response *info, struct ms_err *err)
+                     struct verifier *verifier, struct ms_err *err)
 {
     char path[PATH_MAX];
-    struct verifier verifier = {.monitor = dir->monitor,
-                                .is_sandboxed = request->config.sandbox == MS_SANDBOX_ON};
-    const int rc =
-        verifier_check_stored(&verifier, dir, file, &request->keys, request->config.node_dir, err);
 
-    *info = verifier.info;
-    MS_TRY(rc);
-    return backup_name_check_content(file, backup_dir_path(dir, file, path), info, previous_hash,
-                                     err);
+    *verifier = (struct verifier){.monitor = dir->monitor,
+                                  .is_sandboxed = request->config.sandbox == MS_SANDBOX_ON};
+    MS_TRY(
+        verifier_check_stored(verifier, dir, file, &request->keys, request->config.node_dir, err));
+    return backup_name_check_content(file, backup_dir_path(dir, file, path), &verifier->info,
+                                     previous_hash, err);
 }
 
 static bool has_space_to_read(const struct backup_helper_request *request,
@@ -101,7 +99,7 @@ static int extend_chain(const struct backup_helper_request *request, const struc
 {
     const struct backup_chain *known = &request->verified;
     const bool ends_known = file->index == known->end.index;
-    struct ms_offline_response info = {.end_hash = ends_known ? known->end.hash : 0};
+    struct verifier read = {.info.end_hash = ends_known ? known->end.hash : 0};
     char path[PATH_MAX];
     int rc = MS_OK;
 
@@ -114,13 +112,14 @@ static int extend_chain(const struct backup_helper_request *request, const struc
     } else if (file->index > known->end.index && has_space_to_read(request, dir, file)) {
         const bool is_adjacent = file->sequence == chain->end.index + 1;
 
-        rc = read_file(request, dir, file, is_adjacent ? chain->end.hash : 0, &info, err);
+        rc = read_file(request, dir, file, is_adjacent ? chain->end.hash : 0, &read, err);
+        chain->has_old_key |= read.has_old_key;
     } else if (dir->s3 != NULL) {
         rc = file->is_segment ? MS_OK : s3_find(dir->s3, path, err);
     } else if (access(path, R_OK) != 0) {
         rc = ms_err_set(err, MS_EIO, errno, "cannot read %s", path);
     }
-    chain->end = (struct backup_position){file->cluster_id, file->index, info.end_hash};
+    chain->end = (struct backup_position){file->cluster_id, file->index, read.info.end_hash};
     return rc;
 }
 
@@ -169,10 +168,10 @@ static int read_position(const struct backup_helper_request *request, const stru
                          const struct backup_name *file, struct backup_position *out,
                          struct ms_err *err)
 {
-    struct ms_offline_response info;
+    struct verifier read;
 
-    MS_TRY(read_file(request, dir, file, 0, &info, err));
-    *out = (struct backup_position){info.cluster_id, info.index, info.end_hash};
+    MS_TRY(read_file(request, dir, file, 0, &read, err));
+    *out = (struct backup_position){read.info.cluster_id, read.info.index, read.info.end_hash};
     return MS_OK;
 }
 
@@ -305,7 +304,7 @@ static int prune_former_members(const struct backup_helper_request *request, str
         const struct backup_name *files = dir->files;
         const uint32_t writer = former_data_id(&files[first], &newest->info);
         bool is_expired = writer != 0 && backup_name_branch(&files[first]) == request->branch;
-        struct ms_offline_response info;
+        struct verifier read;
         struct ms_err unreadable;
         const size_t known = lineage.count;
 
@@ -314,10 +313,11 @@ static int prune_former_members(const struct backup_helper_request *request, str
         }
         /* Only the content tells clusters with one id apart, so the file that is read goes last. */
         is_expired = is_expired && has_space_to_read(request, dir, &files[end - 1]) &&
-                     read_file(request, dir, &files[end - 1], 0, &info, &unreadable) == MS_OK &&
-                     backup_lineage_meets(&lineage, &info);
+                     read_file(request, dir, &files[end - 1], 0, &read, &unreadable) == MS_OK &&
+                     backup_lineage_meets(&lineage, &read.info);
         if (is_expired) {
-            backup_lineage_add(&lineage, &info, writer); /* Its last file can follow its removal. */
+            backup_lineage_add(&lineage, &read.info,
+                               writer); /* Its last file can follow its removal. */
         }
         for (size_t i = first; is_expired && i < end; i++) {
             if (backup_dir_delete(dir, &files[i], err) != MS_OK) {

@@ -29,6 +29,7 @@ struct backup_chain {
     struct backup_position end;
     uint64_t size_bytes;
     double read_ticks; /* The cost of reading it all, in archive intervals. */
+    bool has_old_key;  /* True if a file that was read needs a key other than the first. */
 };
 
 struct backup_helper_request {

@@ -40,6 +40,7 @@ struct backup_job {
     struct backup_dir dir; /* Also provides the S3 client for options->file. */
     struct s3_upload upload;
     struct verifier verifier;
+    struct ms_cluster_keys keys;
     struct backup_encoder encoder;
     char label[PATH_MAX];
     uint8_t buffer[BACKUP_CHUNK_BYTES];
@@ -112,8 +113,11 @@ static int on_output(void *ctx, const uint8_t *data, size_t len_bytes, struct ms
 
 int backup_job_begin(struct backup_job *job, uint64_t size_bytes, struct ms_err *err)
 {
-    const uint64_t output_bytes = backup_encoder_size_bytes(&job->encoder, size_bytes);
+    const struct backup_sink sink = {.write = on_output, .ctx = job};
+    uint64_t output_bytes;
 
+    MS_TRY(backup_encoder_init(&job->encoder, &job->keys, sink, err));
+    output_bytes = backup_encoder_size_bytes(&job->encoder, size_bytes);
     job->total_bytes = size_bytes;
     if (job->destination == TO_FILE) {
         return backup_file_reserve(&job->file, output_bytes, err);
@@ -234,6 +238,20 @@ static int open_overtaken_segment(const struct backup_job *job, const struct bac
     return MS_OK;
 }
 
+/* Makes a job without a key of its own use the key of a node that encrypts its backups. */
+static int adopt_key(struct backup_job *job, const char *key_file, struct ms_err *err)
+{
+    struct ms_err cause;
+
+    if (job->keys.count > 0 || key_file[0] == '\0' ||
+        backup_keys_load(key_file, false, &job->keys, &cause) == MS_OK) {
+        return MS_OK;
+    }
+    return ms_err_set(err, MS_EPERM, 0,
+                      "the node encrypts its backups: %s; pass the key with --backup-key-file",
+                      cause.text);
+}
+
 int backup_from_socket(void *ctx, struct backup_job *job, struct ms_err *err)
 {
     const struct backup_options *options = job->options;
@@ -246,6 +264,7 @@ int backup_from_socket(void *ctx, struct backup_job *job, struct ms_err *err)
     if (options->is_segment) {
         job->result->file.sequence = snapshot.first_index;
     }
+    MS_TRY_GOTO(out, adopt_key(job, snapshot.key_file, err));
     MS_TRY_GOTO(out, check_space(job, &snapshot, err));
     MS_TRY_GOTO(out, backup_job_begin(job, snapshot.size_bytes, err));
     while (job->done_bytes < snapshot.size_bytes) {
@@ -380,7 +399,7 @@ static int finish_file(struct backup_job *job, struct ms_err *err)
 
     MS_TRY(backup_encoder_finish(&job->encoder, err));
     MS_TRY(backup_file_sync(&job->file, err));
-    rc = verifier_check_file(&job->verifier, job->file.fd, job->options->keys, &cause);
+    rc = verifier_check_file(&job->verifier, job->file.fd, &job->keys, &cause);
     return rc == MS_OK ? check_continuity(job, &job->options->after, &job->verifier.info, err)
                        : ms_err_set(err, rc, 0, "cannot verify the backup, so it is discarded: %s",
                                     cause.text);
@@ -408,7 +427,7 @@ static bool read_old_backup(void *ctx, const struct backup_name *file,
     struct verifier verifier = {.monitor = &options->monitor,
                                 .is_sandboxed = options->is_sandboxed};
     struct ms_err unreadable; /* Another cluster's backup may well have another key. */
-    const int rc = verifier_check_stored(&verifier, &job->dir, file, options->keys,
+    const int rc = verifier_check_stored(&verifier, &job->dir, file, &job->keys,
                                          ms_file_temporary_dir(), &unreadable);
 
     *info = verifier.info;
@@ -444,7 +463,6 @@ int backup_job_run(const struct backup_options *options, backup_source_fn *sourc
                    struct backup_result *result, struct ms_err *err)
 {
     struct backup_job *job = calloc(1, sizeof(*job));
-    const struct backup_sink sink = {.write = on_output, .ctx = job};
     int rc;
 
     memset(result, 0, sizeof(*result));
@@ -459,7 +477,7 @@ int backup_job_run(const struct backup_options *options, backup_source_fn *sourc
     job->verifier.name = job->label;
     job->verifier.monitor = &options->monitor;
     job->verifier.is_sandboxed = options->is_sandboxed;
-    MS_TRY_GOTO(out, backup_encoder_init(&job->encoder, options->keys, sink, err));
+    job->keys = *options->keys;
     MS_TRY_GOTO(out, open_destination(job, err));
     MS_TRY_GOTO(out, source(ctx, job, err));
     if (job->total_bytes == 0 || job->done_bytes != job->total_bytes) {

@@ -80,7 +80,7 @@ int backup_job_write(struct backup_job *job, const uint8_t *data, size_t len_byt
 
 /*
  * A backup_source_fn that gets the snapshot from a node on this machine. ctx is a struct
- * backup_socket.
+ * backup_socket. Without options->keys, the backup is encrypted with the node's key file, if any.
  */
 int backup_from_socket(void *ctx, struct backup_job *job, struct ms_err *err);
 

@@ -418,6 +418,9 @@ static void on_check_done(void *ctx, const struct backup_helper_report *report,
     check->has_loss = !report->has_backup;
     if (!check->has_loss) {
         check->verified = report->verified;
+        if (report->verified.has_old_key && schedule->retry_ms == 0) {
+            backup_task_schedule(schedule->task, 0);
+        }
         backup_task_schedule(check->task, (CHECK_TICKS_MIN + report->list_ticks) * check->tick_ms);
         return;
     }

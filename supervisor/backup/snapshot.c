@@ -9,6 +9,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "common/base/base64.h"
 #include "common/os/file.h"
 #include "supervisor/admin/connection.h"
 
@@ -106,6 +107,8 @@ int backup_snapshot_open(const struct backup_socket *node, const struct backup_m
     struct response response = {.fd = -1};
     json_int_t first_index = 0;
     json_int_t bytes = 0;
+    const char *key_file = "";
+    size_t path_bytes;
     char line[64];
     json_t *info = NULL;
     int rc;
@@ -119,12 +122,17 @@ int backup_snapshot_open(const struct backup_socket *node, const struct backup_m
     }
     MS_TRY_GOTO(out, send_command(node->path, monitor, line, &response, err));
     info = json_loads(response.text, 0, NULL);
-    if (json_unpack(info, "{s:I, s?I}", "bytes", &bytes, "first_index", &first_index) != 0 ||
+    if (json_unpack(info, "{s:I, s?I, s?s}", "bytes", &bytes, "first_index", &first_index,
+                    "key_file_base64", &key_file) != 0 ||
+        !ms_base64_decode(key_file, strlen(key_file), (uint8_t *)out->key_file, &path_bytes) ||
         bytes <= 0 || response.fd < 0) {
         rc = ms_err_set(err, MS_EPROTO, 0, "invalid response from the node");
         goto out;
     }
-    *out = (struct backup_snapshot){response.fd, (uint64_t)bytes, (raft_index)first_index};
+    out->fd = response.fd;
+    out->size_bytes = (uint64_t)bytes;
+    out->first_index = (raft_index)first_index;
+    out->key_file[path_bytes] = '\0';
     response.fd = -1;
 out:
     json_decref(info);

@@ -8,7 +8,7 @@
 
 #include "supervisor/backup/verifier.h"
 
-#define BACKUP_SNAPSHOT_TEXT_BYTES 4096
+#define BACKUP_SNAPSHOT_TEXT_BYTES 8192
 
 struct backup_socket {
     const char *path;
@@ -19,7 +19,8 @@ struct backup_socket {
 struct backup_snapshot {
     int fd; /* Owned by the caller. */
     uint64_t size_bytes;
-    raft_index first_index; /* The first entry of a segment. */
+    raft_index first_index;                    /* The first entry of a segment. */
+    char key_file[BACKUP_SNAPSHOT_TEXT_BYTES]; /* The node's --backup-key-file, or "". */
 };
 
 /*

@@ -149,6 +149,7 @@ int verifier_check_file(struct verifier *verifier, int fd, const struct ms_clust
         goto out;
     }
     MS_TRY_GOTO(out, backup_decode(fd, verifier->name, keys, sink, err));
+    verifier->has_old_key = keys->count > 1 && !backup_has_key(fd, keys->keys[0]);
     rc = verifier_finish(verifier, err);
 out:
     verifier_stop(verifier);

@@ -19,6 +19,7 @@ struct verifier {
     bool is_sandboxed;
     /* Describes the backup after a successful verification. */
     struct ms_offline_response info;
+    bool has_old_key; /* True if a key other than the first has decrypted the file. */
     /* The remaining fields are private. */
     struct offline helper;
     int pipe_fd;

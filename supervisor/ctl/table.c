@@ -408,7 +408,8 @@ const struct ctl_command ctl_commands[] = {
                  OPTION(BACKUP_KEY_FILE)},
      "write and verify a backup of the current data",
      "FILE must not exist yet, and - is standard output. With --endpoints, the backup\n"
-     "is downloaded, which requires the root role.\n"
+     "is downloaded, which requires the root role. If the node has a backup key, the\n"
+     "backup is encrypted with it. A download needs that key in --backup-key-file.\n"
      "FILE and DIR can be s3://BUCKET/NAME, with settings from the AWS_* variables.\n"
      "  metastorectl backup -e db1:9121,db2:9121 --backup-dir /backups --backup-keep 7\n",
      .run = ctl_backup,

@@ -1,7 +1,9 @@
 /*
  * Executes the commands that arrive on the admin socket.
  */
+#include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "common/base/clock.h"
 #include "common/base/log.h"
@@ -189,6 +191,16 @@ static bool is_worker(void *ctx, int64_t pid)
     return worker_table_has_pid(&((const struct supervisor *)ctx)->workers, (pid_t)pid);
 }
 
+static void do_get_backup_key_file(void *ctx, char dst[static PATH_MAX])
+{
+    const char *path = ((const struct supervisor *)ctx)->config.backup_key_file;
+    char directory[PATH_MAX - MS_CONFIG_PATH_BYTES] = "";
+    const bool is_joined =
+        path[0] != '\0' && path[0] != '/' && getcwd(directory, sizeof(directory)) != NULL;
+
+    (void)snprintf(dst, PATH_MAX, "%s%s%s", directory, is_joined ? "/" : "", path);
+}
+
 const struct admin_actions admin_actions = {.get_status = do_get_status,
                                             .get_events = do_get_events,
                                             .restart = do_restart,
@@ -198,6 +210,7 @@ const struct admin_actions admin_actions = {.get_status = do_get_status,
                                             .request_member_change = do_request_member_change,
                                             .request_read_index = do_request_read_index,
                                             .take_snapshot = do_take_snapshot,
+                                            .get_backup_key_file = do_get_backup_key_file,
                                             .reset_root = do_reset_root,
                                             .find_ensured = do_find_ensured,
                                             .audit = do_audit,

@@ -90,6 +90,39 @@ class Schedule(BackupCase):
         self.assertEqual(self.node.stop(), 0)
         self.assertIn("1 keys", self.ctl("check", self.backups / self.files()[-1], key))
 
+    def test_a_manual_backup_uses_the_key_of_the_node(self):
+        key, other = self.create_key("clé"), self.create_key("other")
+        self.configure("backup-key-file = clé")
+        self.node, = self.start_cluster(1, "--config=node.ini")
+        self.path("elsewhere").mkdir()
+        script = 'cd elsewhere; "$0" backup file -S "$1"; "$0" backup local --local -S "$1"; "$0" backup - -S "$1" >piped'
+        self.execute("sh", "-ec", script, CTL, self.path(self.node.socket))
+        in_dir = self.json("backup", "--backup-dir=backups", "-S", self.node.socket)[0]["file"]
+        for name in "elsewhere/file", "elsewhere/local", "elsewhere/piped", in_dir:
+            self.ctl("check", name, key)
+        self.admin("backup", "own", other)
+        self.ctl("check", "own", other)
+        self.path("clé").unlink()
+        self.assertEqual(self.admin("backup", "-", status=FAILED), "")
+        self.assertIn("the node encrypts its backups", self.stderr)
+
+    def test_a_new_key_starts_a_full_backup(self):
+        self.create_key("keys")
+        self.configure("backup-key-file = keys")
+        self.node, = self.start_cluster(1, "--config=node.ini")
+        until(lambda: self.metric(LAST_SUCCESS))
+        for count, archive_interval in (2, "10s"), (3, "0"):
+            key = self.create_key("new")
+            self.path("keys").write_text(self.path("new").read_text() + self.path("keys").read_text())
+            self.configure("backup-key-file = keys", f"backup-archive-interval = {archive_interval}")
+            if count == 2:
+                self.admin("reload")
+            else:
+                self.node = self.restart(self.node)
+            until(lambda: len(self.files()) == count, "a full backup")
+            self.ctl("check", self.backups / self.files()[-1], key)
+            self.assertEqual(self.metric(FAILURES), 0)
+
     def test_a_missing_directory_is_reported_and_retried(self):
         self.backups.rmdir()
         self.node, = self.start_cluster(1, f"--backup-dir={self.backups}")

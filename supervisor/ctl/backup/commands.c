@@ -1,7 +1,7 @@
 /*
  * The backup commands. metastorectl, not the node, writes the backup file. The file is therefore
  * created with the user's permissions, a relative path starts at the user's working directory, and
- * the node never sees the encryption key.
+ * no encryption key is sent to or from the node.
  */
 #include "supervisor/ctl/backup/commands.h"
 
