@@ -84,6 +84,9 @@ enum ms_outage outage_detect(struct outage_detector *detector, const struct stor
     if (health->raft.log_corrupt != 0) {
         return MS_OUTAGE_LOG_CORRUPT;
     }
+    if (health->raft.is_forked != 0) {
+        return MS_OUTAGE_FORKED;
+    }
     if (health->raft.lags_without_space != 0) {
         return MS_OUTAGE_NO_SPACE;
     }

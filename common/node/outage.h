@@ -24,6 +24,8 @@
     X(NO_SPACE, "no_space", "this member is lagging because its disk is full")                    \
     X(LOG_CORRUPT, "log_corrupt",                                                                 \
       "the Raft log of this member is corrupt, and waits for a leader that has the lost entries") \
+    X(FORKED, "forked",                                                                           \
+      "this member has writes that the leader lacks; back it up, and replace it")                 \
     X(CORRUPT, "corrupt",                                                                         \
       "the data of this member is corrupt or differs from the rest of the cluster")               \
     X(HUNG, "hung", "a worker of this member is not responding")                                  \

@@ -127,6 +127,7 @@ struct tally {
     uint32_t unknown;
     uint32_t unreachable;
     uint32_t cannot_store; /* reachable voters with a problem in MS_PROBLEMS_CANNOT_STORE */
+    uint32_t blocked;      /* other voters with MS_PROBLEM_BLOCKED */
 };
 
 /*
@@ -196,6 +197,8 @@ static void count_members(const struct ms_raft_status *raft, struct tally *tally
         if (!is_voter(&raft->members[i])) {
             continue;
         }
+        tally->blocked +=
+            (problems & MS_PROBLEM_BLOCKED) != 0 && (problems & MS_PROBLEMS_CANNOT_STORE) == 0;
         if (member->reachability == MS_REACHABLE ||
             member->reachability == MS_REACHABLE_UNCONFIRMED) {
             out->voters_healthy += is_healthy(member, tally);
@@ -226,6 +229,9 @@ static bool explain_quorum(const struct ms_raft_status *raft, const struct tally
     } else if (!tally->has_leader) {
         add_reason(out, tally->unknown > 0 ? MS_CLUSTER_UNKNOWN : MS_CLUSTER_UNAVAILABLE,
                    "no leader is known");
+    } else if (raft->quorum_stalled != 0 && tally->blocked > 0) {
+        add_reason(out, MS_CLUSTER_UNAVAILABLE,
+                   "a link of the leader, member %s, loses its entries", MS_MEMBER(raft->leader));
     } else if (raft->quorum_stalled != 0 ||
                (tally->cannot_store > 0 && reachable - tally->cannot_store < tally->quorum)) {
         add_reason(out, MS_CLUSTER_UNAVAILABLE, "too few voters can store writes to form a quorum");

@@ -17,20 +17,24 @@
  * description completes a sentence that starts with "member N".
  *
  * The bits are part of the peer wire protocol. Never renumber or reuse them. A bit that this build
- * does not know, because a later release added it, is shown as OTHER.
+ * does not know, because a later release added it, is shown as OTHER. No member reports BLOCKED
+ * about itself: it comes from the leader's blocked_set.
  */
-#define MS_PROBLEM_LIST(X)                                                            \
-    X(QUARANTINED, 0, "quarantined", "is quarantined because its data has diverged")  \
-    X(HUNG, 12, "hung", "has a worker that is not responding")                        \
-    X(OUT_OF_SPACE, 1, "out_of_space", "is out of space")                             \
-    X(STALLED, 2, "stalled", "has a stalled disk")                                    \
-    X(STORAGE_DOWN, 3, "storage_down", "is waiting for storaged to start")            \
-    X(API_DOWN, 4, "api_down", "is waiting for apid to start")                        \
-    X(STOPPING, 5, "stopping", "is stopping")                                         \
-    X(NO_LEADER, 6, "no_leader", "has no contact with the leader")                    \
-    X(LAGGING, 7, "lagging", "is lagging behind the cluster")                         \
-    X(CATCHING_UP, 8, "catching_up", "is catching up")                                \
-    X(LOG_CORRUPT, 9, "log_corrupt", "has a corrupt log, which a leader must repair") \
+#define MS_PROBLEM_LIST(X)                                                                  \
+    X(QUARANTINED, 0, "quarantined", "is quarantined because its data has diverged")        \
+    X(FORKED, 13, "forked", "has writes that the leader lacks; back it up, and replace it") \
+    X(BLOCKED, 14, "blocked",                                                               \
+      "gets the leader's heartbeats, but not its entries; check the MTU of the link")       \
+    X(HUNG, 12, "hung", "has a worker that is not responding")                              \
+    X(OUT_OF_SPACE, 1, "out_of_space", "is out of space")                                   \
+    X(STALLED, 2, "stalled", "has a stalled disk")                                          \
+    X(STORAGE_DOWN, 3, "storage_down", "is waiting for storaged to start")                  \
+    X(API_DOWN, 4, "api_down", "is waiting for apid to start")                              \
+    X(STOPPING, 5, "stopping", "is stopping")                                               \
+    X(NO_LEADER, 6, "no_leader", "has no contact with the leader")                          \
+    X(LAGGING, 7, "lagging", "is lagging behind the cluster")                               \
+    X(CATCHING_UP, 8, "catching_up", "is catching up")                                      \
+    X(LOG_CORRUPT, 9, "log_corrupt", "has a corrupt log, which a leader must repair")       \
     X(OTHER, 30, "other", "reports a problem that this release does not know")
 
 enum ms_problem {
@@ -92,7 +96,9 @@ struct ms_member_report {
      * voters that it confirms. Another member sets those of the voters that it is not cut off from.
      */
     uint64_t voter_set;
-    uint64_t wall_ms; /* the member's Unix time when it sent the report */
+    uint64_t blocked_set;       /* likewise, the voters to which its link is blocked */
+    uint64_t is_quorum_stalled; /* 1 if the member is the leader, and cannot commit */
+    uint64_t wall_ms;           /* the member's Unix time when it sent the report */
     struct ms_running_hash running_hash;
     /* members with the same nonzero value can install each other's RocksDB checkpoints */
     uint64_t checkpoint_format;

@@ -280,6 +280,7 @@ enum ms_metric_type {
     X(OUTAGE_LAGGING, APID, SAMPLED, "metastore_outage", "reason=\"lagging\"", "")                                               \
     X(OUTAGE_NO_SPACE, APID, SAMPLED, "metastore_outage", "reason=\"no_space\"", "")                                             \
     X(OUTAGE_LOG_CORRUPT, APID, SAMPLED, "metastore_outage", "reason=\"log_corrupt\"", "")                                       \
+    X(OUTAGE_FORKED, APID, SAMPLED, "metastore_outage", "reason=\"forked\"", "")                                                 \
     X(OUTAGE_CORRUPT, APID, SAMPLED, "metastore_outage", "reason=\"corrupt\"", "")                                               \
     X(OUTAGE_HUNG, APID, SAMPLED, "metastore_outage", "reason=\"hung\"", "")                                                     \
     X(OUTAGE_OTHER_CLUSTER, APID, SAMPLED, "metastore_outage", "reason=\"other_cluster\"", "")                                   \

@@ -88,11 +88,11 @@ struct ms_raft_status {
      */
     raft_index catch_up_index;
     /*
-     * The highest index that any member is known to have committed. It can exceed this node's
-     * last_index.
+     * The highest index that the latest leader is known to have committed. It can exceed this
+     * node's last_index.
      */
     raft_index cluster_commit;
-    /* The highest index that another voter has applied, according to the current reports. */
+    /* The highest index that another voter reports as applied, and the leader as committed. */
     raft_index others_applied;
     uint64_t lease_end_ns; /* end of the leader lease on CLOCK_BOOTTIME; 0 if none */
     /* time on CLOCK_BOOTTIME since which no leader has been known; 0 while a leader is known */
@@ -126,6 +126,7 @@ struct ms_raft_status {
     uint32_t lags_without_space;
     /* 1 if the Raft log has lost entries, or may have and there is no leader to ask */
     uint32_t log_corrupt;
+    uint32_t is_forked; /* 1 if this node has committed entries that the leader lacks */
     /* 1 once this node has applied all that was committed before it first reached the cluster */
     uint32_t has_joined;
     /* 1 if no leader has said which of this node's voters it confirms */

@@ -40,7 +40,8 @@
     X(DISK_FULL,       "transfer_disk_full",    false, "gave up leadership because its disk was full") \
     X(DIVERGED,        "transfer_diverged",     false, "gave up leadership because its state had diverged") \
     X(PRIORITY,        "transfer_priority",     true,  "transferred leadership to a member with a higher leader priority") \
-    X(DISK_FAILED,     "transfer_disk_failed",  false, "gave up leadership because it could not read its snapshots")
+    X(DISK_FAILED,     "transfer_disk_failed",  false, "gave up leadership because it could not read its snapshots") \
+    X(BLOCKED,         "links_blocked",         false, "stepped down because its links carried heartbeats, but no entries")
 /* clang-format on */
 
 enum leader_cause {

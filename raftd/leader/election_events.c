@@ -239,6 +239,8 @@ static enum leader_cause cause_of(enum leader_transfer_reason reason, enum leade
         return LEADER_CAUSE_DISK_FAILED;
     case LEADER_TRANSFER_DIVERGED:
         return LEADER_CAUSE_DIVERGED;
+    case LEADER_TRANSFER_BLOCKED:
+        return LEADER_CAUSE_BLOCKED;
     }
     return otherwise;
 }

@@ -7,6 +7,12 @@
 #include "common/node/version.h"
 #include "common/status/member_names.h"
 
+/*
+ * Election timeouts by which a leader that has made way delays its next campaign. That is enough
+ * for the other voters to repeat a split vote.
+ */
+#define MAKE_WAY_TIMEOUTS 4u
+
 void leader_priorities_init(struct leader_priorities *priorities, uint64_t election_ticks)
 {
     priorities->election_ticks = election_ticks;
@@ -156,12 +162,16 @@ static void publish(struct leader_priorities *priorities)
 void leader_priorities_tick(struct leader_priorities *priorities, struct raft *raft,
                             struct ms_instant now)
 {
+    struct raft_campaign_window window;
     struct raft_status status;
 
     raft_status(raft, &status);
     observe(priorities, &status, now);
-    raft_set_campaign_window(raft,
-                             leader_policy_campaign_window(&priorities->policy, &status.basic));
+    window = leader_policy_campaign_window(&priorities->policy, &status.basic);
+    if (priorities->transfer->is_making_way) {
+        window.delay_ticks += MAKE_WAY_TIMEOUTS * priorities->policy.election_ticks;
+    }
+    raft_set_campaign_window(raft, window);
     transfer_if_due(priorities, raft, &status);
     mark_remote_peers(priorities);
     publish(priorities);

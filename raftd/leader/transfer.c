@@ -17,6 +17,16 @@
 /* Election timeouts between optional transfers, so that leadership does not rotate constantly. */
 #define OPTIONAL_PAUSE_TIMEOUTS 10u
 
+/* Election timeouts for which no leader hands over to a voter whose links were blocked. */
+#define BLOCKED_PAUSE_TIMEOUTS 30u
+
+bool leader_transfer_was_blocked(const struct leader_transfer *transfer, struct ms_instant now)
+{
+    return transfer->blocked_at.ns != 0 &&
+           ms_clock_elapsed_ms(transfer->blocked_at, now) <
+               BLOCKED_PAUSE_TIMEOUTS * transfer->config->election_timeout_ms;
+}
+
 bool leader_transfer_has_diverged(const struct leader_transfer *transfer, node_id id)
 {
     for (size_t i = 0; i < transfer->diverged_count; i++) {
@@ -129,6 +139,8 @@ static const char *reason_text(enum leader_transfer_reason reason)
         return "this node cannot read its snapshots";
     case LEADER_TRANSFER_DIVERGED:
         return "the state of this node has diverged";
+    case LEADER_TRANSFER_BLOCKED:
+        return "entries do not pass the links between this node and a quorum";
     }
     return "none";
 }
@@ -214,8 +226,8 @@ static void advance_transfer(struct leader_transfer *transfer, struct raft *raft
     if (!leader_transfer_is_possible(transfer)) {
         return;
     }
-    if (ms_clock_elapsed_ms(transfer->since, now) >= timeout_ms) {
-        if (is_optional(transfer)) {
+    if (transfer->is_making_way || ms_clock_elapsed_ms(transfer->since, now) >= timeout_ms) {
+        if (is_optional(transfer) && !transfer->is_making_way) {
             end_transfer(transfer);
             return;
         }
@@ -271,10 +283,15 @@ void leader_transfer_tick(struct leader_transfer *transfer, struct raft *raft, b
     const bool leads = transfer->basic->state == RAFT_STATE_LEADER;
     const bool is_full = transfer->disk->log->space_level || transfer->cannot_apply;
 
+    transfer->is_making_way = transfer->is_making_way && transfer->basic->lead == 0;
     if (leads && !transfer->basic->is_voter) {
         begin_transfer(transfer, LEADER_TRANSFER_REMOVED, now);
     } else if (leads && disk_stalled) {
         begin_transfer(transfer, LEADER_TRANSFER_DISK_STALLED, now);
+    } else if (leads && blockage_should_make_way(transfer->blockage, now)) {
+        begin_transfer(transfer, LEADER_TRANSFER_BLOCKED, now);
+        transfer->blocked_at = now;
+        transfer->is_making_way = true;
     } else if (leads && transfer->is_quarantined && !leader_transfer_is_harmful(transfer, true)) {
         /*
          * Give up leadership, because this node's key-value state has diverged. The node is still

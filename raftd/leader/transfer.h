@@ -12,11 +12,15 @@
  *
  * If the transfer has not finished after half an election timeout, the leader steps down. The
  * exception is a leader with a full or failing disk, which remains leader to serve what it can.
+ *
+ * A leader whose links are blocked steps down at once, because no voter could catch up. It then
+ * gives the others time to elect one of themselves, although its own log is the longest.
  */
 #ifndef METASTORE_RAFTD_LEADER_TRANSFER_H
 #define METASTORE_RAFTD_LEADER_TRANSFER_H
 
 #include "raftd/leader/policy.h"
+#include "raftd/reports/blockage.h"
 #include "raftd/reports/disk_pressure.h"
 
 /* The reason why this node is transferring leadership. */
@@ -34,6 +38,7 @@ enum leader_transfer_reason {
      * must become the leader.
      */
     LEADER_TRANSFER_DIVERGED,
+    LEADER_TRANSFER_BLOCKED, /* Entries do not pass the links between this node and a quorum. */
 };
 
 struct leader_transfer {
@@ -44,6 +49,7 @@ struct leader_transfer {
     const struct ms_config *config;
     const struct peers_network *network;
     const struct raft_basic_status *basic; /* The core's latest status. */
+    const struct blockage *blockage;
     const struct disk_pressure *disk;
     const struct leader_policy *policy;
 
@@ -68,6 +74,8 @@ struct leader_transfer {
     uint32_t attempts;
     /* Last term in which leader_transfer_before_removal tried to transfer leadership. */
     raft_term removal_term;
+    struct ms_instant blocked_at; /* When this node last stepped down for blocked links, or 0. */
+    bool is_making_way;           /* True from then until a leader is known. */
 };
 
 /*
@@ -91,6 +99,9 @@ bool leader_transfer_before_removal(struct leader_transfer *transfer, struct raf
  */
 void leader_transfer_begin_shutdown(struct leader_transfer *transfer, struct raft *raft,
                                     struct ms_instant now);
+
+/* Returns true if this node's links have recently cost it the leadership, so it should not lead. */
+bool leader_transfer_was_blocked(const struct leader_transfer *transfer, struct ms_instant now);
 
 /* Returns true if the last state check found that the state of member `id` has diverged. */
 bool leader_transfer_has_diverged(const struct leader_transfer *transfer, node_id id);

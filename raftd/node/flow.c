@@ -18,7 +18,7 @@ static void record_contact(struct raftd_flow *flow, node_id peer)
 {
     health_record_contact(flow->health, peer, flow->env->now);
     if (flow->env->basic.state == RAFT_STATE_LEADER ||
-        (peer == flow->env->basic.lead && member_reports_is_leader(flow->reports, peer) &&
+        (peer == flow->env->basic.lead && member_reports_of_leader(flow->reports)->is_leader &&
          health_excuse_silence(flow->health))) {
         /* If the core is out of memory, the next tick tries again. */
         (void)raft_report_contact(flow->env->raft, peer);
@@ -49,7 +49,10 @@ void raftd_flow_observe_transfers(struct raftd_flow *flow)
     const struct peers_network *network = &flow->env->options.network;
     const struct ms_conf_state *conf = flow->conf;
     bool has_leader_backlog = false;
+    struct raft_status status;
 
+    raft_status(flow->env->raft, &status);
+    blockage_tick(flow->blockage, &status, flow->env->now);
     for (uint32_t i = 0; i < conf->member_count; i++) {
         const struct ms_conf_member *member = &conf->members[i];
         struct peers_transit transit;
@@ -62,11 +65,14 @@ void raftd_flow_observe_transfers(struct raftd_flow *flow)
         if (transit.is_receiving) {
             record_contact(flow, member->id);
         }
+        if (transit.is_blocked) {
+            blockage_record(flow->blockage, &status, member->id, flow->env->now);
+        }
         if (member->id == flow->env->basic.lead) {
             has_leader_backlog = transit.has_outgoing_backlog || transit.has_incoming_backlog;
         }
         if (flow->env->basic.state == RAFT_STATE_LEADER && transit.has_outgoing_backlog &&
-            (member->flags & MS_CONF_LEARNER) == 0) {
+            (member->flags & MS_CONF_LEARNER) == 0 && !blockage_has(flow->blockage, member->id)) {
             health_excuse_commit_delay(flow->health);
         }
     }

@@ -6,6 +6,7 @@
 #define METASTORE_RAFTD_NODE_FLOW_H
 
 #include "raftd/node/env.h"
+#include "raftd/reports/blockage.h"
 #include "raftd/reports/health.h"
 #include "raftd/reports/members.h"
 
@@ -14,6 +15,7 @@ struct raftd_flow {
     const struct raftd_env *env;
     const struct ms_conf_state *conf; /* The members that the node connects to. */
     const struct member_reports *reports;
+    struct blockage *blockage;
     struct health *health;
 
     bool had_leader_backlog;  /* True if data to or from the leader was waiting at the last tick. */
@@ -25,8 +27,8 @@ void raftd_flow_limit_in_flight(struct raftd_flow *flow, node_id peer);
 
 /*
  * Checks for large messages that are still being sent or received, so that a slow transfer is not
- * mistaken for a silent peer or a stalled quorum. Call this function on every tick, before the
- * health checks.
+ * mistaken for a silent peer or a stalled quorum, and records the links that are blocked. Call this
+ * function on every tick, before the health checks.
  */
 void raftd_flow_observe_transfers(struct raftd_flow *flow);
 

@@ -167,7 +167,8 @@ static void handle_tick(struct raftd_node *node)
     stalled = node->health.log_stalled && !node->env.basic.sole_voter &&
               !leader_transfer_is_harmful(&node->transfer, false);
     history_holds_tick(&node->history_holds, &node->admission.conf,
-                       stalled || disk_pressure_local_level(&node->disk) == MS_LOG_SPACE_FULL,
+                       stalled || health_is_forked(&node->health) ||
+                           disk_pressure_local_level(&node->disk) == MS_LOG_SPACE_FULL,
                        node->env.now);
     timeline_gossip_tick(&node->timeline_gossip, &node->admission.conf, node->env.now);
     token_gossip_tick(&node->token_gossip, &node->admission.conf, node->env.now);

@@ -78,12 +78,14 @@ static void init_reports(struct raftd_node *node)
                                    .basic = &env->basic,
                                    .store = &node->storage.store,
                                    .reads = &node->requests.reads,
+                                   .reports = &node->reports,
                                    .election_ticks = env->election_ticks};
     node->version.config = &env->config;
     node->version.network = network;
     node->version.basic = &env->basic;
     node->version.conf = &node->members.membership.conf;
     node->version.minimum = MS_CLUSTER_VERSION_MIN;
+    node->blockage.reports = &node->reports;
     member_reports_init(&node->reports, &env->config, network);
     status_writer_init(&node->status_writer, env->options.page, env->options.metrics);
 }
@@ -100,6 +102,7 @@ static void init_leadership(struct raftd_node *node)
     node->transfer = (struct leader_transfer){.config = &node->env.config,
                                               .network = &node->env.options.network,
                                               .basic = &node->env.basic,
+                                              .blockage = &node->blockage,
                                               .disk = &node->disk,
                                               .policy = &node->priorities.policy};
     node->election = (struct election){
@@ -174,6 +177,7 @@ static void init_handlers(struct raftd_node *node)
     node->flow = (struct raftd_flow){.env = &node->env,
                                      .conf = &node->admission.conf,
                                      .reports = &node->reports,
+                                     .blockage = &node->blockage,
                                      .health = &node->health};
     node->relay = (struct lease_relay){
         .env = &node->env, .apply = &node->storage.apply, .api = &node->requests.api};
@@ -199,6 +203,7 @@ static void init_handlers(struct raftd_node *node)
                                                .admission = &node->admission,
                                                .disk = &node->disk,
                                                .health = &node->health,
+                                               .blockage = &node->blockage,
                                                .version = &node->version,
                                                .election = &node->election,
                                                .transfer = &node->transfer,

@@ -24,6 +24,7 @@ struct raftd_node {
     /* raftd/member/ and raftd/reports/ */
     struct admission admission;
     struct address_book addresses;
+    struct blockage blockage;
     struct cluster_version version;
     struct disk_pressure disk;
     struct health health;

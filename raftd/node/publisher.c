@@ -88,9 +88,11 @@ void raftd_publisher_sample_health(struct raftd_publisher *publisher)
     publisher->cut_off_ticks = is_cut_off_from_leader(publisher) ? publisher->cut_off_ticks + 1 : 0;
     publisher->own.is_unelectable =
         !publisher->members->was_member ||
+        leader_transfer_was_blocked(publisher->transfer, publisher->env->now) ||
         admission_elections_disabled(publisher->admission, publisher->env->now) ||
         !member_reports_reaches_quorum(publisher->reports, &publisher->members->membership.conf,
                                        publisher->env->now);
+    publisher->own.blocked_set = blockage_voters(publisher->blockage);
     sample_status_page(publisher);
     sample_slowness(publisher);
 }
@@ -123,6 +125,7 @@ static uint32_t own_problems(const struct raftd_publisher *publisher,
            problem_if(!publisher->storage->log.have_state || !publisher->storage->apply.have_state,
                       MS_PROBLEM_STORAGE_DOWN) |
            problem_if(publisher->env->basic.is_repairing, MS_PROBLEM_LOG_CORRUPT) |
+           problem_if(inputs->is_forked, MS_PROBLEM_FORKED) |
            problem_if(!has_apid(publisher), MS_PROBLEM_API_DOWN) |
            problem_if(is_stopping, MS_PROBLEM_STOPPING) |
            problem_if(!has_leader, MS_PROBLEM_NO_LEADER) |
@@ -146,6 +149,7 @@ static void report_health(struct raftd_publisher *publisher,
     own->commit = inputs->cluster_commit;
     own->applied = publisher->storage->apply.applied;
     own->is_leader = publisher->env->basic.state == RAFT_STATE_LEADER;
+    own->is_quorum_stalled = own->is_leader && inputs->quorum_stalled;
     own->placement = *publisher->placement;
     own->problems = own_problems(publisher, inputs);
     publisher->reports->leader = publisher->env->basic.lead;
@@ -154,6 +158,7 @@ static void report_health(struct raftd_publisher *publisher,
         struct ms_raft_status *status = status_writer_edit_members(publisher->status_writer);
 
         member_reports_publish(publisher->reports, status, publisher->env->now);
+        blockage_publish(publisher->blockage, status);
         status->is_cut_off = publisher->cut_off_ticks > publisher->env->election_ticks ? 1 : 0;
     }
 }
@@ -269,6 +274,7 @@ void raftd_publisher_publish(struct raftd_publisher *publisher)
         .is_member = publisher->status_writer->status.has_joined != 0 ||
                      (!holds_clients && is_registered(publisher)),
         .holds_clients = holds_clients,
+        .is_forked = health_is_forked(publisher->health),
         .log_full = is_full,
         .log_stalled = is_stalled,
         .quorum_stalled = publisher->health->quorum_stalled && !is_full,

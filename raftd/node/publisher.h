@@ -19,6 +19,7 @@ struct raftd_publisher {
     const struct admission *admission;
     const struct disk_pressure *disk;
     const struct health *health;
+    const struct blockage *blockage;
     const struct cluster_version *version;
     const struct election *election;
     const struct leader_transfer *transfer;

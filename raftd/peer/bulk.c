@@ -24,6 +24,9 @@
  */
 #define TRANSFER_BYTES_MIN 512u
 
+/* A link counts as blocked only after this many more round trips, as TCP may be resending. */
+#define BLOCKED_ROUND_TRIPS 4u
+
 /* Limit on the unacknowledged entries of a peer. It keeps the send queue from filling up. */
 #define IN_FLIGHT_BYTES_MAX (PEERS_QUEUE_BYTES_MAX / 4 * 3)
 
@@ -135,6 +138,29 @@ static void poll_incoming(struct peer_connection *connection, struct peers_trans
     transit->has_incoming_backlog |= is_incomplete;
 }
 
+/*
+ * Returns true if the peer has not responded on a dialed bulk connection for most of the idle
+ * timeout, but has on the message connection. Pings wait behind the data, so nothing is being
+ * delivered. A slow link still yields receipts.
+ */
+static bool is_blocked(struct peer_connection *connection)
+{
+    const struct peers *peers = connection->peers;
+    const struct peer_member *member = peer_members_find(peers, connection->peer);
+    const uint64_t now_ms = peers_now_ms(peers);
+    const uint64_t resend_ms =
+        BLOCKED_ROUND_TRIPS * (uint64_t)peers_round_trip_us(peers, connection->peer) / 1000;
+
+    /* After an outage of the whole link, TCP resumes one connection long before another. */
+    if (!peer_members_is_up(member) || !peer_connection_is_active(member->out)) {
+        connection->link_silent_ms = now_ms;
+    }
+    return !peer_connection_is_active(connection) &&
+           now_ms >= MAX(connection->last_activity_ms, connection->link_silent_ms) +
+                         peers->idle_timeout_ms / 3 * 2 +
+                         MIN(resend_ms, peers->idle_timeout_ms / 2);
+}
+
 struct peers_transit peers_poll_transit(struct peers *peers, node_id peer)
 {
     struct peers_transit transit = {0};
@@ -147,6 +173,7 @@ struct peers_transit peers_poll_transit(struct peers *peers, node_id peer)
         if (at->dialed) {
             transit.has_outgoing_backlog |=
                 at->channel != PEER_CHANNEL_SNAPSHOT && peer_bulk_unsent_bytes(at) > 0;
+            transit.is_blocked |= at->channel != PEER_CHANNEL_MESSAGES && is_blocked(at);
         } else if (peer_members_confirms(at)) {
             hears_messages |= at->channel == PEER_CHANNEL_MESSAGES;
             poll_incoming(at, &transit);

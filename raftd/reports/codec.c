@@ -26,6 +26,8 @@ enum tag {
     TAG_SLOW_CLIENT = 16,
     TAG_SLOW_PREFIX = 17,
     TAG_WAIT = 18,
+    TAG_BLOCKED_SET = 19,
+    TAG_IS_QUORUM_STALLED = 20,
 };
 
 struct field {
@@ -99,6 +101,8 @@ size_t report_codec_encode(const struct ms_member_report *report,
     put_nonzero(&wire, TAG_IS_UNELECTABLE, report->is_unelectable);
     put_nonzero(&wire, TAG_VOTERS_HASH, report->voters_hash);
     put_nonzero(&wire, TAG_VOTER_SET, report->voter_set);
+    put_nonzero(&wire, TAG_BLOCKED_SET, report->blocked_set);
+    put_nonzero(&wire, TAG_IS_QUORUM_STALLED, report->is_quorum_stalled);
     put_nonzero(&wire, TAG_WALL_CLOCK, report->wall_ms);
     put_nonzero(&wire, TAG_CHECKPOINT_FORMAT, report->checkpoint_format);
     if (report->running_hash.round != 0) {
@@ -189,6 +193,12 @@ static bool get_field(enum tag tag, struct ms_bytes value, struct ms_member_repo
         return is_number;
     case TAG_VOTER_SET:
         report->voter_set = number;
+        return is_number;
+    case TAG_BLOCKED_SET:
+        report->blocked_set = number;
+        return is_number;
+    case TAG_IS_QUORUM_STALLED:
+        report->is_quorum_stalled = number != 0;
         return is_number;
     case TAG_WALL_CLOCK:
         report->wall_ms = number;

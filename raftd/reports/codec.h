@@ -23,6 +23,8 @@
  *    16     .  the client with the most slow requests, in printable ASCII
  *    17     .  the prefix with the most slow requests, in printable ASCII
  *    18    16  why the leader waits: the numbers of struct ms_member_wait, in their order
+ *    19     8  the voters to which the sender's link is blocked, as a bit set
+ *    20     8  1 if the sender is the leader, and cannot commit
  *
  * A receiver skips unknown tags and treats a missing field as zero or empty. A later release can
  * therefore add fields without a new cluster version. Never reuse a tag.
@@ -37,7 +39,7 @@
 
 /* Maximum size of a report that this release encodes. */
 #define REPORT_CODEC_BYTES_MAX                                                              \
-    (10 * (2 + 8) + 2 + MS_RELEASE_VERSION_BYTES + 2 + MS_PLACEMENT_BYTES_MAX +             \
+    (12 * (2 + 8) + 2 + MS_RELEASE_VERSION_BYTES + 2 + MS_PLACEMENT_BYTES_MAX +             \
      (MS_ROUND_TRIPS_MAX + 1) * (2 + 16) + 2 + sizeof(struct ms_running_hash) + 2 + 2 + 2 + \
      sizeof(struct ms_slow_facts))
 

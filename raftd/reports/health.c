@@ -107,29 +107,40 @@ static bool awaits_majority(const struct health *health)
 }
 
 /*
- * Detects that entries cannot be committed because too few voters are writing to disk. The Raft
- * core does not notice this, because voters with stalled disks still respond to heartbeats. This
+ * Detects that entries cannot be committed because too few voters receive and store them. The Raft
+ * core does not notice this, because those voters still respond to heartbeats. This
  * check triggers only if the commit index stops advancing altogether. Heavy load merely slows
  * commits down, so it does not trigger the check.
+ *
+ * A follower that the entries do not reach has nothing to wait for, and learns it from the leader.
  */
 static void check_commit(struct health *health)
 {
     const bool moved = health->basic->commit != health->commit;
+    const struct ms_member_report *leader = member_reports_of_leader(health->reports);
+    const bool is_follower = health->basic->state == RAFT_STATE_FOLLOWER;
     bool stalled;
 
     health->commit = health->basic->commit;
     health->waiting_ticks = !moved && awaits_majority(health) ? health->waiting_ticks + 1 : 0;
-    stalled = health->waiting_ticks > COMMIT_TIMEOUTS * health->election_ticks;
+    stalled = health->waiting_ticks > COMMIT_TIMEOUTS * health->election_ticks ||
+              (is_follower && leader->is_quorum_stalled && health->commit <= leader->commit);
     if (stalled && !health->quorum_stalled) {
+        const bool is_blocked = leader->blocked_set != 0;
+
         ms_log(MS_LOG_WARN,
-               "cannot commit writes: no quorum is persisting entries; check the "
-               "disks of the other voters",
+               is_blocked ? "cannot commit writes: the leader's entries reach no quorum; check the "
+                            "MTU of its links"
+                          : "cannot commit writes: no quorum is persisting entries; check the "
+                            "disks of the other voters",
                MS_F_U64("commit", health->commit),
                MS_F_U64("last_index", health->basic->last_index));
-        record_stall(
-            "quorum_stalled", MS_EVENT_ERROR,
-            "writes are stalled: no quorum is persisting entries; check the disks of the voters");
-    } else if (moved && health->quorum_stalled) {
+        record_stall("quorum_stalled", MS_EVENT_ERROR,
+                     is_blocked ? "writes are stalled: the leader's entries reach no quorum; check "
+                                  "the MTU of its links"
+                                : "writes are stalled: no quorum is persisting entries; check the "
+                                  "disks of the voters");
+    } else if (!stalled && moved && health->quorum_stalled) {
         ms_log_plain(MS_LOG_INFO, "a quorum is persisting entries again");
         record_stall("quorum_recovered", MS_EVENT_INFO, "a quorum is persisting entries again");
     }
@@ -164,6 +175,7 @@ void health_leader_changed(struct health *health)
 {
     health->leader_term = health->basic->term;
     health->local_index_min = health->basic->commit;
+    health->leader_commit = 0; /* An earlier leader may have had a forked log. */
 }
 
 /*
@@ -177,7 +189,7 @@ static bool conflicts_with_applied(const struct health *health, const struct raf
     raft_term leader_term;
     raft_term local_term = 0;
 
-    if (append->index >= applied) {
+    if (append->index > applied) {
         return false;
     }
     if (count > applied - append->index) {
@@ -220,7 +232,9 @@ bool health_check_leader_message(struct health *health, const struct raft_messag
         ms_log(
             MS_LOG_ERROR,
             "not following the leader because it lacks writes that are committed on this "
-            "node; this can happen if another member has lost its data directory. Back up this node before you remove or rebuild it",
+            "node; this can happen if other members have lost their data directories, or were put back "
+            "to older copies. Back up this node with \"metastorectl backup FILE --local\", and then "
+            "run \"metastorectl member replace\" on another member",
             MS_F_MEMBER("leader", message->from), MS_F_U64("term", message->term),
             MS_F_U64("applied", applied));
         health->diverged_term = message->term;
@@ -248,6 +262,11 @@ void health_record_commit(struct health *health, raft_index index)
 raft_index health_cluster_commit(const struct health *health)
 {
     return MAX(health->leader_commit, health->basic->commit);
+}
+
+bool health_is_forked(const struct health *health)
+{
+    return health->diverged_term != 0 && health->diverged_term >= health->basic->term;
 }
 
 /* A peer that is not in last_contact yet takes the slot with the oldest contact time. */

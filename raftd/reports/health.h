@@ -8,6 +8,7 @@
 #include "common/config/config.h"
 #include "raftd/api/read_queue.h"
 #include "raftd/peer/peers.h"
+#include "raftd/reports/members.h"
 #include "raftd/storage/entry_store.h"
 
 struct peer_contact {
@@ -25,6 +26,7 @@ struct health {
     const struct raft_basic_status *basic; /* The core's latest status. */
     const struct entry_store *store;
     const struct read_queue *reads;
+    const struct member_reports *reports;
     uint64_t election_ticks;
 
     bool log_stalled; /* True if storaged has not acknowledged a write for an election timeout. */
@@ -40,8 +42,8 @@ struct health {
      * not advance.
      */
     uint64_t waiting_ticks;
-    raft_index leader_commit; /* Highest commit index that a leader has announced. */
-    /* True if entries have been waiting too long to be committed, as counted by waiting_ticks. */
+    raft_index leader_commit; /* Highest commit index that the latest leader has announced. */
+    /* True if entries have been waiting too long to be committed, here or on the leader. */
     bool quorum_stalled;
     raft_term leader_term; /* Term of the last known leader. */
     /*
@@ -103,8 +105,11 @@ bool health_check_read_index(const struct health *health, raft_index index, raft
 /* Records that a leader has committed `index`, even if this node cannot store that entry yet. */
 void health_record_commit(struct health *health, raft_index index);
 
-/* Returns the highest index that any member is known to have committed. */
+/* Returns the highest index that the latest leader is known to have committed. */
 raft_index health_cluster_commit(const struct health *health);
+
+/* Returns true if this node has committed entries that the leader lacks, and does not follow it. */
+bool health_is_forked(const struct health *health);
 
 /* Records that a Raft message from the peer arrived. */
 void health_record_contact(struct health *health, node_id peer, struct ms_instant now);

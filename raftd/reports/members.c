@@ -295,17 +295,10 @@ static bool has_report(const struct member_reports *reports, const struct observ
     return is_recent(reports, member->report_at, now);
 }
 
-/* Returns the highest commit index in this node's report and the peers' current reports. */
-static raft_index known_commit(const struct member_reports *reports, struct ms_instant now)
+/* Returns the commit index according to the leader. Another member may have another log. */
+static raft_index known_commit(const struct member_reports *reports)
 {
-    raft_index commit = reports->own.commit;
-
-    for (size_t i = 0; i < reports->count; i++) {
-        if (has_report(reports, &reports->members[i], now)) {
-            commit = MAX(commit, reports->members[i].report.commit);
-        }
-    }
-    return commit;
+    return MAX(reports->own.commit, member_reports_of_leader(reports)->commit);
 }
 
 /*
@@ -388,7 +381,7 @@ int member_reports_handle(struct member_reports *reports, node_id from, const ui
     member->awaited_since.ns = 0;
     member->incoming_at = now;
     /* Measure the lag now. Later, the entries committed since the report would count as lag. */
-    member->lag = lag_of(&report, known_commit(reports, now));
+    member->lag = lag_of(&report, known_commit(reports));
     return MS_OK;
 }
 
@@ -442,11 +435,14 @@ static enum ms_reachability reachability_of(const struct member_reports *reports
                                                                      : MS_UNREACHABLE;
 }
 
-bool member_reports_is_leader(const struct member_reports *reports, node_id peer)
+const struct ms_member_report *member_reports_of_leader(const struct member_reports *reports)
 {
-    const size_t at = position_of(reports, peer);
+    static const struct ms_member_report none;
+    const size_t at = position_of(reports, reports->leader);
+    const struct ms_member_report *report =
+        at < reports->count ? &reports->members[at].report : &reports->own;
 
-    return at < reports->count && reports->members[at].report.is_leader;
+    return report->is_leader ? report : &none;
 }
 
 bool member_reports_is_cut_off(const struct member_reports *reports, node_id peer,
@@ -601,7 +597,7 @@ void member_reports_publish(struct member_reports *reports, struct ms_raft_statu
     const struct ms_member_health own = {.heard_ns = now.ns,
                                          .reachability = MS_REACHABLE,
                                          .has_report = 1,
-                                         .lag = lag_of(&reports->own, known_commit(reports, now)),
+                                         .lag = lag_of(&reports->own, known_commit(reports)),
                                          .report = own_report(reports)};
     uint64_t confirmed = 0;
     const bool has_confirmation = get_confirmation(reports, now, &confirmed);
@@ -615,7 +611,8 @@ void member_reports_publish(struct member_reports *reports, struct ms_raft_statu
         if (observed != NULL) {
             member->health = health_of(reports, observed, now);
             apply_confirmation(&member->health, (left_out & observed->voter_bit) != 0);
-            if (observed->voter_bit != 0) {
+            if (observed->voter_bit != 0 &&
+                (member->health.report.problems & MS_PROBLEM_FORKED) == 0) {
                 status->others_applied = MAX(status->others_applied, member->health.report.applied);
             }
         } else if (member->id == reports->self) {
@@ -623,6 +620,7 @@ void member_reports_publish(struct member_reports *reports, struct ms_raft_statu
             apply_confirmation(&member->health, (left_out & reports->own_voter_bit) != 0);
         }
     }
+    status->others_applied = MIN(status->others_applied, known_commit(reports));
     status->lacks_confirmation = has_confirmation ? 0 : 1;
     status->health_expires_ns = ms_clock_add_ms(reports->ticked_at, suspension_ms(reports)).ns;
     reports->has_changed = false;

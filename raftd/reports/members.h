@@ -108,8 +108,11 @@ void member_reports_connected(struct member_reports *reports, node_id peer, stru
 /* Records that a peer's process has gone away, or that the connection to it is lost. */
 void member_reports_lost(struct member_reports *reports, node_id peer);
 
-/* Returns true if the peer's last report, however old, says that the peer is the leader. */
-bool member_reports_is_leader(const struct member_reports *reports, node_id peer);
+/*
+ * Returns the last report, however old, of the known leader, which may be this node. Returns an
+ * empty report if there is none, or if it says that the member does not lead.
+ */
+const struct ms_member_report *member_reports_of_leader(const struct member_reports *reports);
 
 /*
  * Returns true if this node cannot reach the peer, or the peer cannot reach this node. Returns

@@ -168,6 +168,7 @@ void status_writer_update(struct status_writer *status_writer,
     REPLACE(status->log_full, inputs->log_full ? 1u : 0u, changed);
     REPLACE(status->log_stalled, inputs->log_stalled ? 1u : 0u, changed);
     REPLACE(status->log_corrupt, inputs->log_corrupt ? 1u : 0u, changed);
+    REPLACE(status->is_forked, inputs->is_forked ? 1u : 0u, changed);
     REPLACE(status->quorum_stalled, inputs->quorum_stalled ? 1u : 0u, changed);
     REPLACE(status->removed, inputs->removed ? 1u : 0u, changed);
     if (!changed) {

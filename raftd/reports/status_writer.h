@@ -35,6 +35,7 @@ struct status_writer_inputs {
      */
     bool is_member;
     bool holds_clients; /* If true, even a sole voter's reads must go through raftd. */
+    bool is_forked;
     bool log_corrupt;
     bool log_full;
     bool log_stalled;
@@ -44,7 +45,7 @@ struct status_writer_inputs {
     uint32_t max_cluster_version;
     /* True if this node cannot store the entries up to cluster_commit because its disk is full. */
     bool lags_without_space;
-    /* The highest index that any member is known to have committed. */
+    /* The highest index that the latest leader is known to have committed. */
     raft_index cluster_commit;
     /* The node has caught up once it has applied the log up to this index. */
     raft_index catch_up_index;

@@ -150,6 +150,61 @@ class Tls(Plaintext):
     tls = True
 
 
+class WrongMtu(LinkCase):
+    def drop_large(self, senders, receivers, mtu_bytes=1400):
+        for sender in senders:
+            for receiver in receivers:
+                self.emulate(f"mtu {sender} {receiver} {mtu_bytes}")
+
+    def put_large(self, number):
+        self.in_background(self.request, number, "PUT", "/large", os.urandom(4000))
+
+    def summary(self, number):
+        return self.local_status(f"{self.dir}/{number}")["health"]["summary"]
+
+    def assert_leader_makes_way(self):
+        until(lambda: int(self.status(self.followers[0]).get("leader", 0)) in self.followers)
+        until(lambda: self.request(self.followers[0], "PUT", "/small", "value")[0] == 204)
+        self.assertIn("links_blocked", self.ctl("-S", f"{self.dir}/{self.leader}/admin.sock", "events", "--json"))
+
+    def test_leader_that_cannot_send_entries_makes_way(self):
+        self.start("2 0 100", tls=True)
+        self.drop_large([self.leader], self.followers)
+        self.put_large(self.leader)
+        self.assert_leader_makes_way()
+
+    def test_leader_that_cannot_receive_proposals_makes_way(self):
+        self.start("2 0 100")
+        self.drop_large(self.followers, [self.leader])
+        for number in self.followers:
+            self.put_large(number)
+        self.assert_leader_makes_way()
+
+    def test_leader_stays_if_the_others_have_no_quorum_and_all_name_the_link(self):
+        self.start("2 0 100")
+        blocked, other = self.followers
+        self.drop_large([self.leader], [blocked])
+        self.put_large(self.leader)
+        until(lambda: "degraded" in (summary := self.summary(other)) and "check the MTU" in summary)
+        self.kill(self.nodes[other])
+        self.put_large(self.leader)
+        for number in self.leader, blocked:
+            until(lambda: self.summary(number).startswith("unavailable: a link of the leader"))
+            until(lambda: self.request(number, "GET", "/readyz")[0] == 503)
+        self.drop_large([self.leader], [blocked], 0)
+        until(lambda: self.request(blocked, "PUT", "/small", "value")[0] == 204)
+        until(lambda: self.request(blocked, "GET", "/readyz")[0] == 200)
+        self.assertEqual(self.status(blocked)["raftTerm"], self.term)
+
+    def test_very_slow_link_is_not_taken_for_blocked(self):
+        self.start("2 0 100")
+        self.set_links("2 300 4000")
+        value = os.urandom(250000)
+        self.in_background(self.request, self.leader, "PUT", "/large", value)
+        until(lambda: self.has(self.leader, "large", value) or self.assertNotIn("MTU", self.summary(self.leader)))
+        self.assertEqual(self.status(self.leader)["raftTerm"], self.term)
+
+
 class Other(LinkCase):
     def test_hung_leader_is_replaced_during_a_transfer(self):
         self.start(SLOW)

@@ -14,6 +14,7 @@
  *   link A B RTT_MS KBIT QUEUE_MS   Sets the link between two zones, or inside a zone if A is B.
  *   cut A [B]                       Drops all packets between A and B, or A and every other zone.
  *   restore A [B]                   Undoes cut.
+ *   mtu A B BYTES                   Drops larger packets from A to B. 0 lifts the limit.
  *   stats A B                       Prints "ok BYTES DROPPED_PACKETS" for the direction A to B.
  *
  * All nodes of two zones share one link, which has KBIT kbit/s in each direction (0 means no
@@ -68,6 +69,7 @@ struct link {
     uint64_t delay_ns;
     uint64_t kbit;
     uint64_t queue_ns;
+    size_t mtu_bytes;
     bool is_cut;
     uint64_t busy_until_ns; /* The time at which the last queued packet has been transmitted. */
     struct packet *first;
@@ -175,7 +177,8 @@ static void enqueue(struct link *link, size_t to, const uint8_t *data, size_t le
     const uint64_t start = link->busy_until_ns > now ? link->busy_until_ns : now;
     struct packet *packet;
 
-    if (link->is_cut || start - now > link->queue_ns || link->packets == LINK_PACKETS_MAX) {
+    if (link->is_cut || start - now > link->queue_ns || link->packets == LINK_PACKETS_MAX ||
+        (link->mtu_bytes != 0 && len_bytes > link->mtu_bytes)) {
         link->dropped_packets++;
         return;
     }
@@ -260,20 +263,20 @@ static void run_command(const char *line)
 {
     char verb[16] = "";
     char names[2][64] = {"", ""};
-    double rtt_ms = 0;
+    double number = 0;
     uint64_t kbit = 0;
     uint64_t queue_ms = 0;
     const int words = sscanf(line, "%15s %63s %63s %lf %" SCNu64 " %" SCNu64, verb, names[0],
-                             names[1], &rtt_ms, &kbit, &queue_ms);
+                             names[1], &number, &kbit, &queue_ms);
     const size_t a = find_zone(names[0]);
     const size_t b = find_zone(names[1]);
     const bool is_cut = strcmp(verb, "cut") == 0;
 
     if (a == zone_count || (words > 2 && b == zone_count)) {
         (void)printf("error unknown zone in: %s\n", line);
-    } else if (strcmp(verb, "link") == 0 && words == 6 && rtt_ms >= 0) {
-        set_link(&links[a][b], rtt_ms, kbit, queue_ms);
-        set_link(&links[b][a], rtt_ms, kbit, queue_ms);
+    } else if (strcmp(verb, "link") == 0 && words == 6 && number >= 0) {
+        set_link(&links[a][b], number, kbit, queue_ms);
+        set_link(&links[b][a], number, kbit, queue_ms);
         (void)puts("ok");
     } else if ((is_cut || strcmp(verb, "restore") == 0) && words <= 3) {
         for (size_t other = 0; other < zone_count; other++) {
@@ -282,6 +285,9 @@ static void run_command(const char *line)
                 links[other][a].is_cut = is_cut;
             }
         }
+        (void)puts("ok");
+    } else if (strcmp(verb, "mtu") == 0 && words == 4 && number >= 0) {
+        links[a][b].mtu_bytes = (size_t)number;
         (void)puts("ok");
     } else if (strcmp(verb, "stats") == 0 && words == 3) {
         (void)printf("ok %" PRIu64 " %" PRIu64 "\n", links[a][b].delivered_bytes,

@@ -90,6 +90,17 @@ Test(cluster_health, voter_with_a_problem_does_not_count)
     expect("unavailable: too few voters can store writes", 2, 1, 0);
 }
 
+Test(cluster_health, stall_names_the_link_only_if_one_is_blocked)
+{
+    start(3, 0);
+    member(2)->report.problems = MS_PROBLEM_BLOCKED | MS_PROBLEM_LAGGING;
+    expect("degraded: member 2 gets the leader's heartbeats, but not its entries", 2, 0, 0);
+    node.raft.quorum_stalled = 1;
+    expect("unavailable: a link of the leader, member 1, loses its entries", 2, 0, 0);
+    member(2)->report.problems = MS_PROBLEM_STALLED;
+    expect("unavailable: too few voters can store writes", 2, 0, 0);
+}
+
 Test(cluster_health, leader_without_a_quorum_is_unavailable)
 {
     start(3, 0);

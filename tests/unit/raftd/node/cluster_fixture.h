@@ -39,6 +39,8 @@ struct cluster {
     bool slow_apply[CLUSTER_NODES_MAX + 1];
     /* True if messages from one node to another are dropped. Indexed by [from][to]. */
     bool blocked[CLUSTER_NODES_MAX + 1][CLUSTER_NODES_MAX + 1];
+    /* True if only the messages with entries are dropped. Indexed likewise. */
+    bool loses_entries[CLUSTER_NODES_MAX + 1][CLUSTER_NODES_MAX + 1];
     bool delivers_reports; /* If false, health reports are left to the test. */
     bool connected[CLUSTER_NODES_MAX + 1][CLUSTER_NODES_MAX + 1];
     struct cluster_transfer transfers[CLUSTER_TRANSFERS_MAX];
@@ -320,7 +322,8 @@ static inline bool cluster_deliver_from(struct cluster *cluster, node_id from)
         struct raft_message *message = &sent.messages[i];
         const struct peers_events *events = &cluster->events[message->to];
 
-        if (cluster_is_open(cluster, from, message->to)) {
+        if (cluster_is_open(cluster, from, message->to) &&
+            (message->entries.count == 0 || !cluster->loses_entries[from][message->to])) {
             events->message(events->ctx, message);
         }
         raft_message_release(&heap, message);

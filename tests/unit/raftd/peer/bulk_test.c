@@ -44,6 +44,40 @@ static void check_heartbeat_overtakes(bool has_key)
     network_destroy(network);
 }
 
+static void stop_reading(struct network *network, enum peer_channel channel)
+{
+    MS_QUEUE_FOR_EACH(at, &network_node(network, 2)->peers->connections, struct peer_connection,
+                      node) {
+        if (!at->dialed && at->channel == channel) {
+            cr_assert_eq(uv_read_stop((uv_stream_t *)&at->stream.tcp), 0);
+        }
+    }
+}
+
+Test(peer_bulk, link_is_blocked_if_only_the_entries_get_no_response,
+     .init = fixture_use_short_timeouts)
+{
+    struct network *network = network_create(false, 2);
+
+    stop_reading(network, PEER_CHANNEL_ENTRIES);
+    network_until(network, peers_poll_transit(network_node(network, 1)->peers, 2).is_blocked);
+    network_destroy(network);
+}
+
+Test(peer_bulk, silent_peer_is_not_blocked, .init = fixture_use_short_timeouts)
+{
+    struct network *network = network_create(false, 2);
+    struct peers *sender = network_node(network, 1)->peers;
+
+    stop_reading(network, PEER_CHANNEL_ENTRIES);
+    stop_reading(network, PEER_CHANNEL_MESSAGES);
+    for (uint32_t ms = 0; ms < sender->idle_timeout_ms; ms += FIXTURE_HEARTBEAT_MS) {
+        network_run_ms(network, FIXTURE_HEARTBEAT_MS);
+        cr_assert_not(peers_poll_transit(sender, 2).is_blocked);
+    }
+    network_destroy(network);
+}
+
 Test(peer_bulk, heartbeat_overtakes_entries, .init = fixture_use_short_timeouts)
 {
     check_heartbeat_overtakes(false);

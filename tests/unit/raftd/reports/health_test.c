@@ -117,6 +117,53 @@ Test(health, leader_with_diverged_log_is_not_followed)
     cluster_destroy(cluster);
 }
 
+Test(health, longer_log_that_differs_at_the_applied_index_is_reported_as_a_fork)
+{
+    struct cluster *cluster = with_learner();
+    const struct ms_raft_status status = cluster_status(cluster, 2);
+    const struct peers_events *events = &cluster->events[2];
+    struct raft_message probe = {.type = RAFT_MSG_APP,
+                                 .from = 3,
+                                 .to = 2,
+                                 .term = status.term + 1,
+                                 .index = cluster->worlds[2]->store.applied,
+                                 .log_term = status.term};
+
+    cluster_isolate(cluster, 2, true);
+    events->message(events->ctx, &probe);
+    cluster_tick(cluster, 1);
+    cr_assert_eq(cluster_status(cluster, 2).is_forked, 0);
+    probe.log_term++;
+    events->message(events->ctx, &probe);
+    cluster_tick(cluster, 1);
+    cr_assert_eq(cluster_status(cluster, 2).is_forked, 1);
+    cluster_destroy(cluster);
+}
+
+Test(health, commit_index_of_a_former_leader_is_forgotten)
+{
+    struct cluster *cluster = with_learner();
+    const struct ms_raft_status status = cluster_status(cluster, 4);
+    const struct peers_events *events = &cluster->events[4];
+    const struct raft_message append = {.type = RAFT_MSG_APP,
+                                        .from = 3,
+                                        .to = 4,
+                                        .term = status.term + 1,
+                                        .index = 900,
+                                        .log_term = status.term,
+                                        .commit = 900};
+
+    for (unsigned i = 0; i < 2; i++) {
+        events->message(events->ctx, &append);
+        world_run_ok(cluster->worlds[4]);
+    }
+    cr_assert_eq(cluster_status(cluster, 4).cluster_commit, 900);
+    cluster_tick(cluster, 50);
+    cr_assert_eq(cluster_status(cluster, 4).cluster_commit,
+                 cluster_status(cluster, cluster_await_leader(cluster)).commit);
+    cluster_destroy(cluster);
+}
+
 Test(health, read_index_of_a_later_term_cannot_be_applied_already)
 {
     struct cluster *cluster = with_learner();

@@ -172,14 +172,15 @@ Test(member_reports, data_that_arrived_during_a_suspension_is_not_current)
 
 Test(member_reports, lag_is_measured_when_the_report_arrives)
 {
+    reports.leader = 2;
     own = (struct ms_member_report){.commit = 100, .applied = 100};
     run_for(TICK_MS, both);
     receive(&sample);
     own.commit = own.applied = 5000;
     run_for(TICK_MS, both);
     cr_assert_eq(peer()->lag, 20);
-    /* This node learns from a report that it lags itself. */
-    receive(&(struct ms_member_report){.commit = 6000, .applied = 6000});
+    /* This node learns from the leader's report that it lags itself. */
+    receive(&(struct ms_member_report){.commit = 6000, .applied = 6000, .is_leader = 1});
     cr_assert_eq(peer()->lag, 0);
     cr_assert_eq(status.members[0].health.lag, 1000);
 }
@@ -313,19 +314,37 @@ Test(member_reports, leader_confirms_only_a_voter_that_stores_its_entries)
     cr_assert_eq(lead_for(TICK_MS), MS_REACHABLE_UNCONFIRMED, "the last term proves nothing");
 }
 
-/* Receives a leader's report, and returns what this node then publishes about itself. */
 Test(member_reports, only_a_current_report_of_a_voter_says_what_others_have_applied)
 {
     run_for(TICK_MS, both);
     receive(&sample);
     cr_assert(peer()->has_report && status.others_applied == 0, "member 2 is a learner");
     start_voters();
+    reports.leader = 2;
     receive(&sample);
     cr_assert(peer()->has_report && status.others_applied == sample.applied);
     run_for(SILENCE_MS + TICK_MS, both);
     cr_assert(!peer()->has_report && status.others_applied == 0);
 }
 
+Test(member_reports, claim_beyond_the_leaders_commit_index_makes_nobody_lag)
+{
+    const struct ms_member_report ahead = {.commit = 900, .applied = 900};
+
+    own = (struct ms_member_report){.commit = 50, .applied = 50, .is_leader = 1};
+    reports.leader = 1;
+    run_for(TICK_MS, both);
+    receive(&ahead);
+    cr_assert(peer()->has_report && status.members[0].health.lag == 0, "member 2 is a learner");
+    start_voters();
+    receive(&ahead);
+    cr_assert(peer()->has_report && status.members[0].health.lag == 0);
+    cr_assert_eq(status.others_applied, own.commit);
+    receive(&(struct ms_member_report){.applied = 40, .problems = MS_PROBLEM_FORKED});
+    cr_assert(peer()->has_report && status.others_applied == 0);
+}
+
+/* Receives a leader's report, and returns what this node then publishes about itself. */
 static uint32_t follow(uint64_t voters_hash, uint64_t voter_set)
 {
     receive(&(struct ms_member_report){
