@@ -53,7 +53,8 @@ enum sim_command {
     SIM_HOLD_PROCESS,
 
     /* These affect the packets from `host` to host a. */
-    SIM_LINK_LOSS,  /* b percent are lost, and TCP retransmits them. 100 cuts this direction. */
+    SIM_LINK_LOSS, /* b percent are lost, and TCP retransmits them. 100 cuts this direction. */
+    SIM_LINK_MTU,  /* Those with more than b bytes of data are lost, however often they are sent. */
     SIM_LINK_DELAY, /* Each takes up to b microseconds longer. */
     SIM_LINK_RESET, /* Resets the connections between the two hosts, once. */
 

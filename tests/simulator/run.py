@@ -190,8 +190,8 @@ def validate(parser, options):
         parser.error(f"--rounds must be from 1 to {ROUNDS_MAX}, and --jobs at least 1")
     if (options.replay or options.minimize) and len(options.seeds) > 1:
         parser.error("only one seed can be replayed or minimized")
-    if options.gdb and not re.fullmatch(r"[\d.]+:\d:\S+", options.gdb):
-        parser.error("--gdb needs a time, a host from 0 to 9 and a process, as in 12.5:1:raftd")
+    if options.gdb and not re.fullmatch(r"[\d.]+:\d+:\S+", options.gdb):
+        parser.error("--gdb needs a time, a host and a process, as in 12.5:1:raftd")
     if options.control is not None and not (options.kinds and options.first):
         parser.error("--control needs --kinds and --first")
     named = re.findall(r"[^,]+", f"{options.kinds or ''},{options.control or ''}")

@@ -27,6 +27,7 @@ static const struct limits {
     [SIM_JITTER] = {1, 0, 100, DAY_US},
     [SIM_HOLD_PROCESS] = {1, 0, INT_MAX, DAY_US},
     [SIM_LINK_LOSS] = {0, 0, SIM_HOSTS - 1, 100},
+    [SIM_LINK_MTU] = {0, 0, SIM_HOSTS - 1, INT_MAX},
     [SIM_LINK_DELAY] = {0, 0, SIM_HOSTS - 1, DAY_US},
     [SIM_LINK_RESET] = {0, 0, SIM_HOSTS - 1, 0},
     [SIM_DISK_DELAY] = {0, 0, DAY_US, 0},
@@ -100,6 +101,9 @@ static long perform(struct thread *thread, enum sim_command command, int host, i
         break;
     case SIM_LINK_LOSS:
         network_link(host, (int)a)->loss_percent = b;
+        break;
+    case SIM_LINK_MTU:
+        network_link(host, (int)a)->mtu_bytes = (size_t)b;
         break;
     case SIM_LINK_DELAY:
         network_link(host, (int)a)->delay_ns = b * US;

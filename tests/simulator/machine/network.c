@@ -56,7 +56,8 @@ void network_take_packet(struct packet *packet, int from_host, int to_host,
                              : random_between(LATENCY_MIN_NS, LATENCY_MAX_NS + link->delay_ns);
     struct packet *before = TAILQ_LAST(&packets, packets);
 
-    if (random_chance(link->loss_percent)) {
+    if (random_chance(link->loss_percent) ||
+        (link->mtu_bytes != 0 && packet->bytes > link->mtu_bytes)) {
         free(packet);
         return;
     }

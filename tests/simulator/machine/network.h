@@ -12,6 +12,7 @@
 /* The faults of one direction between two hosts. */
 struct network_link {
     int64_t loss_percent;
+    size_t mtu_bytes; /* 0 for no limit. */
     int64_t delay_ns;
     int64_t held_until_ns; /* By SIM_JITTER. */
 };

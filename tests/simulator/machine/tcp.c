@@ -1,6 +1,6 @@
 /*
- * A go-back-N protocol with the timers of Linux's TCP. It has no congestion control and no limit on
- * the size of a packet. The end of a stream takes one sequence number, as a FIN does.
+ * A go-back-N protocol with the timers of Linux's TCP. It has no congestion control, and does not
+ * split a write into packets. The end of a stream takes one sequence number, as a FIN does.
  */
 #include "tests/simulator/machine/tcp.h"
 

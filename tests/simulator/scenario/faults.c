@@ -20,6 +20,7 @@
 #include "tests/simulator/scenario/rpc.h"
 #include "tests/simulator/scenario/task.h"
 #include "tests/simulator/scenario/tenants.h"
+#include "tests/simulator/scenario/volumes.h"
 
 /* All hosts except that of the clients. */
 #define SERVERS (HOST_BIT(HOSTS) - HOST_BIT(1))
@@ -244,6 +245,33 @@ static bool lose_packets(struct step *step)
     return set_links(step, SIM_LINK_LOSS, ~0u, ~0u, ONE_OF_NUMBERS(&step->random, 2, 10, 40));
 }
 
+/* A wrong MTU lets heartbeats pass, but no large entry, in one direction or in both. */
+static bool lose_large_packets(struct step *step)
+{
+    static unsigned hit;
+    const unsigned to = ONE_OF_NUMBERS(&step->random, SERVERS, SERVERS, 0);
+    const unsigned from = to == 0 || task_one_in(&step->random, 2) ? SERVERS : 0;
+    struct setting mtu = {.command = SIM_LINK_MTU, .to = to, .from = from, .value = 1400};
+
+    /* A leader of release 0.5.0 keeps leading, although it cannot commit. */
+    if (machine_old(machine_hosts(ROLES_MEMBER)) != 0) {
+        return false;
+    }
+    /* If all other voters have just failed in this way, a leader takes it for a common fault. */
+    if ((machine_hosts(ROLE_VOTER) & ~hit & ~step->hosts) == 0) {
+        return false;
+    }
+    hit |= step->hosts;
+    task_note("step %u hits packets: outgoing=%d incoming=%d", step->number, to != 0, from != 0);
+    begin_setting(step, &mtu);
+    FOR_EACH_HOST(host, machine_hosts(ROLE_VOTER)) {
+        rest_send_write(host);
+    }
+    step_wait(step);
+    end_setting(&mtu);
+    return true;
+}
+
 static bool delay_packets(struct step *step)
 {
     return set_links(step, SIM_LINK_DELAY, ~0u, ~0u,
@@ -391,6 +419,7 @@ const struct step_kind fault_kinds[] = {
     {"cut-incoming", cut_incoming, 2, STEP_LASTS | STEP_STEADY, DISRUPTS},
     {"cut-link", cut_link, 2, STEP_LASTS | STEP_STEADY, DISRUPTS},
     {"loss", lose_packets, 2, 0, DISRUPTS},
+    {"mtu", lose_large_packets, 3, STEP_LASTS, DISRUPTS},
     {"delay", delay_packets, 2, 0, DISRUPTS},
     {"reset", reset_connections, 2, STEP_AIMS, 0},
     {"slow-disk", slow_disk, 2, OUTAGE, 0},
@@ -425,6 +454,7 @@ const struct step_kind fault_kinds[] = {
     {"restore", copies_restore_backup, 1, STEP_PROCEDURE, 0},
     {"restore-etcd", copies_restore_etcd_snapshot, 1, STEP_PROCEDURE, 0},
     {"restore-member", copies_restore_member, 1, MAINTENANCE, HALTS},
+    {"roll-back", volumes_roll_back_majority, 1, STEP_PROCEDURE, 0},
     {"small-quota", retention_exceed_quota, 1, STEP_PROCEDURE, 0},
     {"remove-tenant", tenants_remove, 2, STEP_PROCEDURE, 0},
     {"move-tenant", tenants_move, 2, STEP_PROCEDURE, 0},
