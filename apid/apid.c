@@ -248,12 +248,12 @@ void apid_run_once(struct apid *apid, int wait_ms)
         store_receive(apid->store);
         wait_ms = 0;
     }
+    gate_state = store_gate_state(apid->store);
+    http_limit_connection_age(apid->http, (gate_state & GATE_BIT(GATE_SUPERSEDED)) != 0);
+    http_set_diverting(apid->http, gate_diverts(gate_state));
     http_run(apid->http, wait_ms);
     now = ms_clock_now();
     store_check_outage(apid->store, now);
-    gate_state = store_gate_state(apid->store);
-    http_limit_connection_age(apid->http, (gate_state & GATE_BIT(GATE_SUPERSEDED)) != 0);
-    http_set_diverting(apid->http, gate_diverts(gate_state, GATE_QUORUM));
     activity_pump(&apid->activity, now);
     auth_pump(apid->auth, now);
     v3_pump(&apid->v3, now);

@@ -215,14 +215,6 @@ enum http_stream_share {
 bool http_admit_long_lived(struct http_exchange *exchange, enum http_stream_share share);
 
 /*
- * Sends the client of a request that has had no effect to another endpoint. Returns false, and does
- * nothing, if the client does not fail over in this way. Otherwise the caller must end the request
- * with an error. If resends_on_error is true, that error makes the client send the request again.
- * If not, the client is told that the request was not processed, and never sees the error.
- */
-bool http_divert(struct http_exchange *exchange, bool resends_on_error);
-
-/*
  * Returns true if the request appears to come from a reverse proxy. This matters because proxies
  * end responses that are idle for too long.
  */

@@ -7,7 +7,6 @@
 
 #include "apid/http/connection.h"
 #include "apid/http/dispatch.h"
-#include "apid/http/http2_divert.h"
 #include "apid/http/http2_flow.h"
 #include "apid/http/http2_response.h"
 #include "apid/http/http2_stream.h"
@@ -98,11 +97,12 @@ static void start_writing(struct http2_connection *connection)
 /* Sends pending frames. May destroy the connection. */
 static void flush(struct http2_connection *connection)
 {
-    if (connection->held_until.ns != 0) {
+    /* Even a handshake that GOAWAY follows would let a gRPC client send calls in between. */
+    if (!collect_frames(connection) || (connection->is_held && is_finished(connection))) {
+        destroy(connection);
         return;
     }
-    if (!collect_frames(connection)) {
-        destroy(connection);
+    if (connection->is_held) {
         return;
     }
     http2_resume_streams(connection);
@@ -243,15 +243,14 @@ static void close_connection(struct http_connection *base, enum http_close how)
 {
     struct http2_connection *connection = base->protocol_state;
 
-    if (how == HTTP_CLOSE_ANNOUNCE) {
+    if (how == HTTP_CLOSE_ANNOUNCE && !connection->is_held) {
         (void)nghttp2_submit_shutdown_notice(connection->session);
     } else {
-        http2_send_goaway(connection, nghttp2_session_get_last_proc_stream_id(connection->session));
+        http2_send_goaway(connection);
     }
     if (how == HTTP_CLOSE_REJECT_INCOMPLETE || how == HTTP_CLOSE_CERTIFICATE) {
         http2_reject_incomplete(connection);
     }
-    connection->held_until.ns = 0;
     http2_schedule_flush(connection);
 }
 
@@ -314,10 +313,12 @@ static void check_stream(struct http2_stream *stream, struct ms_instant now)
 static void check_connection(struct http2_connection *connection, struct ms_instant now)
 {
     struct ms_queue_node *node = ms_queue_first(&connection->streams);
-    const bool is_too_old = http_is_too_old(connection->server, connection->began_at);
+    const bool must_reconnect =
+        http_is_too_old(connection->server, connection->began_at) ||
+        (connection->server->is_diverting && !connection->is_held && !connection->is_exempt);
 
     if (ms_clock_elapsed_ms(connection->checked_at, now) < CHECK_EVERY_MS &&
-        (!is_too_old || connection->has_announced_close)) {
+        (!must_reconnect || connection->has_announced_close)) {
         return;
     }
     connection->checked_at = now;
@@ -337,8 +338,8 @@ static void check_connection(struct http2_connection *connection, struct ms_inst
         ms_clock_elapsed_ms(connection->pinged_at, now) >= PING_EVERY_MS) {
         ping(connection, now);
     }
-    if (is_too_old || (node == NULL && ms_clock_elapsed_ms(connection->busy_at, now) >
-                                           connection->server->options.idle_timeout_ms)) {
+    if (must_reconnect || (node == NULL && ms_clock_elapsed_ms(connection->busy_at, now) >
+                                               connection->server->options.idle_timeout_ms)) {
         /* The announcement comes one check earlier, so that a request in transit is served. */
         close_connection(connection->base, connection->has_announced_close ? HTTP_CLOSE_WHEN_IDLE
                                                                            : HTTP_CLOSE_ANNOUNCE);
@@ -354,9 +355,9 @@ static void check_connection(struct http2_connection *connection, struct ms_inst
 
 static void measure_and_check(struct http2_connection *connection, struct http_usage *usage)
 {
-    if (connection->held_until.ns != 0) {
-        http2_check_hold(connection, usage->at);
-        return;
+    if (connection->is_held && !connection->server->is_diverting) {
+        connection->is_held = false;
+        http2_schedule_flush(connection);
     }
     if (!untrusted_is_limited(connection->base)) {
         http_usage_add(usage, connection->base, connection->body_bytes);
@@ -430,7 +431,6 @@ const struct http_protocol http2_protocol = {
     .set_retained_bytes = http2_set_retained_bytes,
     .stream_response = http2_stream_response,
     .admit = http2_admit,
-    .divert = http2_divert,
     .is_idle = is_idle,
     .close = close_connection,
     .abort = abort_connection,
@@ -497,6 +497,7 @@ void http2_start(struct http_connection *base)
                                             .pinged_at = now,
                                             .began_at = now,
                                             .busy_at = now,
+                                            .is_held = server->is_diverting,
                                             .keepalive.has_received = true,
                                             .credit = HTTP2_CREDIT_MAX};
     ms_queue_init(&connection->streams);
@@ -507,7 +508,6 @@ void http2_start(struct http_connection *base)
         destroy(connection);
         return;
     }
-    http2_hold(connection);
     if (server->is_draining) {
         close_connection(base, HTTP_CLOSE_ANNOUNCE);
     }

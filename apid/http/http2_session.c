@@ -3,6 +3,7 @@
  */
 #include "apid/http/http2_session.h"
 #include "common/base/share.h"
+#include "common/v3/extensions.h"
 
 #include <string.h>
 
@@ -121,6 +122,21 @@ void http2_acknowledge_ping(struct http2_connection *connection, const nghttp2_p
     limit_pings(connection);
 }
 
+void http2_exempt(struct http2_connection *connection)
+{
+    connection->is_held = false;
+    connection->is_exempt = true;
+}
+
+void http2_read_settings(struct http2_connection *connection, const nghttp2_settings *settings)
+{
+    for (size_t i = 0; i < settings->niv; i++) {
+        if (settings->iv[i].settings_id == V3_SETTING_OWN_FAILOVER) {
+            http2_exempt(connection);
+        }
+    }
+}
+
 /*
  * Returns true if there is enough memory for another stream on this connection. The memory for
  * request headers is limited per connection and for the whole server. Usage must be below the
@@ -179,8 +195,10 @@ void http2_reset(struct http2_stream *stream, uint32_t code)
     http2_schedule_flush(stream->connection);
 }
 
-void http2_send_goaway(struct http2_connection *connection, int32_t last_id)
+void http2_send_goaway(struct http2_connection *connection)
 {
+    const int32_t last_id = nghttp2_session_get_last_proc_stream_id(connection->session);
+
     connection->is_closing = true;
     (void)nghttp2_submit_goaway(connection->session, NGHTTP2_FLAG_NONE, last_id, NGHTTP2_NO_ERROR,
                                 NULL, 0);

@@ -65,12 +65,10 @@ struct http2_connection {
     struct ms_instant pinged_at;  /* Time of the last PING frame, or of the connection's start. */
     struct ms_instant began_at;   /* Time at which the connection preface arrived. */
     struct ms_instant busy_at;    /* Time at which the last stream ended or the connection began. */
-    bool has_announced_close;     /* The first GOAWAY was sent to an idle or old connection. */
+    bool has_announced_close;     /* The periodic check has sent the first GOAWAY. */
     bool is_closing; /* The final GOAWAY has been submitted, but perhaps not sent yet. */
-    /* No output is sent before this time. 0 unless the connection is held; see http2_divert.h. */
-    struct ms_instant held_until;
-    bool is_exempt;      /* The client is neither held nor diverted. */
-    int32_t last_run_id; /* The highest ID of a stream whose request may have had an effect. */
+    bool is_held;    /* Nothing is sent, not even the handshake; see http_set_diverting(). */
+    bool is_exempt;  /* The client is never diverted. */
     struct keepalive keepalive;
     bool holds_probe;      /* See http2_acknowledge_ping(). */
     size_t unprobed_bytes; /* The data that was sent since the last acknowledgment of a probe. */
@@ -181,6 +179,12 @@ void http2_count_probed(struct http2_connection *connection, size_t len_bytes);
 /* Acknowledges any waiting probe. Call it periodically, so that none waits for long. */
 void http2_acknowledge_probe(struct http2_connection *connection);
 
+/* Ends a hold, and exempts the connection from http_set_diverting(). */
+void http2_exempt(struct http2_connection *connection);
+
+/* Calls http2_exempt() if the client's SETTINGS frame asks for that. */
+void http2_read_settings(struct http2_connection *connection, const nghttp2_settings *settings);
+
 /* Returns true if the connection is not closing, and the memory limits allow another stream. */
 bool http2_may_open(const struct http2_connection *connection);
 
@@ -199,10 +203,10 @@ bool http2_admit(struct http_exchange *exchange, unsigned eighths);
 void http2_reset(struct http2_stream *stream, uint32_t code);
 
 /*
- * Sends the final GOAWAY frame. The connection accepts no new streams, and closes when its streams
- * up to last_id have ended.
+ * Sends the final GOAWAY frame. The connection accepts no new streams, and closes when its open
+ * streams have ended.
  */
-void http2_send_goaway(struct http2_connection *connection, int32_t last_id);
+void http2_send_goaway(struct http2_connection *connection);
 
 /*
  * Sends a REFUSED_STREAM reset on every stream whose request has not been passed to an API front

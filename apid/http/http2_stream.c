@@ -5,12 +5,10 @@
 
 #include <assert.h>
 #include <string.h>
-#include <sys/param.h>
 
 #include "apid/http/dispatch.h"
 #include "apid/http/exchange.h"
 #include "apid/http/headers.h"
-#include "apid/http/http2_divert.h"
 #include "apid/http/http2_flow.h"
 #include "apid/http/http2_response.h"
 #include "apid/http/untrusted.h"
@@ -130,7 +128,7 @@ static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame
     if (frame->headers.cat != NGHTTP2_HCAT_REQUEST) {
         return 0; /* This HEADERS frame holds trailers and does not start a new request. */
     }
-    if (connection->held_until.ns != 0) {
+    if (connection->is_held) {
         http2_exempt(connection);
     }
     connection->free_frames += untrusted_is_limited(connection->base) ? 0 : STREAM_FRAMES;
@@ -251,7 +249,6 @@ static void dispatch(struct http2_stream *stream)
     stream->is_dispatched = true;
     http2_charge(stream->connection, -REQUEST_GAIN);
     http_dispatch(&stream->base, &stream->input);
-    stream->connection->last_run_id = MAX(stream->connection->last_run_id, stream->id);
 }
 
 static void dispatch_complete(struct http2_stream *stream)

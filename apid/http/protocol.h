@@ -104,8 +104,6 @@ struct http_protocol {
      * because its calls never delay each other.
      */
     bool (*admit)(struct http_exchange *exchange, unsigned eighths);
-    /* Implements http_divert(). NULL if the protocol's clients cannot be diverted. */
-    bool (*divert)(struct http_exchange *exchange, bool resends_on_error);
     /* Implements http_detect_disconnect(). NULL if a disconnect is always detected. */
     void (*detect_disconnect)(struct http_exchange *exchange);
 

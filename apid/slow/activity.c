@@ -5,7 +5,6 @@
 #include <sys/param.h>
 #include <xxhash.h>
 
-#include "apid/http/returns.h"
 #include "apid/slow/certificates.h"
 #include "common/ipc/control.h"
 #include "common/os/shm.h"
@@ -49,7 +48,6 @@ struct period {
 
 struct activity_page {
     struct ms_instant opened; /* When the first apid of this node started. */
-    struct http_returns returns;
     struct {
         struct period periods[PERIODS];
         struct certificate_table certificates;
@@ -81,11 +79,6 @@ int activity_open(struct activity *activity, int fd, unsigned instance, unsigned
 struct certificate_table *activity_certificates(const struct activity *activity, unsigned instance)
 {
     return activity->page != NULL ? &activity->page->apids[instance].certificates : NULL;
-}
-
-struct http_returns *activity_returns(const struct activity *activity)
-{
-    return &activity->page->returns;
 }
 
 void activity_pump(struct activity *activity, struct ms_instant now)

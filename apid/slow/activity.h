@@ -29,7 +29,6 @@
 
 struct activity_page;
 struct certificate_table;
-struct http_returns;
 
 /* The owner sets `auth` and `store`, and zeroes the rest. */
 struct activity {
@@ -59,10 +58,7 @@ struct activity_item {
 int activity_open(struct activity *activity, int fd, unsigned instance, unsigned instances,
                   struct ms_err *err);
 
-/* Returns the table of diverted clients, which is in the same shared memory. That must be open. */
-struct http_returns *activity_returns(const struct activity *activity);
-
-/* Returns an apid's table of client certificates, which is there too, or NULL if it is not open. */
+/* Returns an apid's table of client certificates, or NULL if the shared memory is not open. */
 struct certificate_table *activity_certificates(const struct activity *activity, unsigned instance);
 
 /* Starts a new period if it is due. Call it once per event loop iteration. */

@@ -25,7 +25,6 @@ enum gate_call {
     GATE_KEYS = 1 << 8,         /* reads keys or leases */
     GATE_WHOLE = 1 << 9,        /* a read that needs the whole store, at the moment when it runs */
     GATE_RENEWAL = 1 << 10, /* renews a lease, which the log can do for a member that is behind */
-    GATE_LOGIN = 1 << 11,   /* gets a token, which needs a quorum after a start */
 };
 
 /* What can keep a member from serving. If several conditions reject a call, the first counts. */
@@ -59,8 +58,8 @@ struct gate_decision {
 /* Decides on a call. `state` is a set of GATE_BIT() values, and `call` a set of enum gate_call. */
 struct gate_decision gate_decide(uint32_t state, uint32_t call);
 
-/* Returns true if a client that knows other members should make this call there. */
-bool gate_diverts(uint32_t state, uint32_t call);
+/* Returns true if a client that knows other members should use those instead. */
+bool gate_diverts(uint32_t state);
 
 /* Returns true if the call may be served now. */
 static inline bool gate_serves(struct gate_decision decision)

@@ -249,8 +249,6 @@ enum ms_metric_type {
       "Number of open client connections.")                                                                                      \
     X(API_EVICTED, APID, COUNTER, "metastore_http_untrusted_evictions_total", "",                                                \
       "Connections without a user who has a role that were closed to stay within their limits.")                                 \
-    X(API_DIVERTED, APID, COUNTER, "metastore_grpc_diverted_total", "",                                                          \
-      "gRPC calls whose clients were sent to another member, because this one could not serve them.")                            \
     X(AUTH_FAILURES, APID, COUNTER, "metastore_auth_failures_total", "",                                                         \
       "Requests that were rejected because their credentials were missing or invalid.")                                          \
     X(AUTH_DENIALS, APID, COUNTER, "metastore_auth_denials_total", "",                                                           \

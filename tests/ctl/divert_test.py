@@ -1,6 +1,5 @@
 """Leads a member through the states of gate_test.py, and checks that it attracts no real gRPC client."""
 import os
-import re
 import time
 
 import full_disk_test
@@ -12,18 +11,26 @@ from flood import field
 DIVERTING = ("joining", "catching up", "restarted alone", "quarantined", "repairing", "users lost")
 OPTIONS = [("grpc.enable_http_proxy", 0), ("grpc.lb_policy_name", "round_robin"), ("grpc.use_local_subchannel_pool", 1)]
 PUT = field(1, b"/balanced") + field(2, b"value")
+LARGE_PUT = field(1, b"/balanced") + field(2, b"v" * 400_000)  # gRPC's C core would not send it a second time.
+HELD_S = 1
+
+
+def is_held(port):
+    """Returns true if a new gRPC client gets no handshake."""
+    with grpc.insecure_channel(f"127.0.0.1:{port}", OPTIONS) as channel:
+        try:
+            grpc.channel_ready_future(channel).result(HELD_S)
+        except grpc.FutureTimeoutError:
+            return True
+    return False
 
 
 class Divert(gate_test.Open):
     def channel(self, *numbers):
         return grpc.insecure_channel("ipv4:" + ",".join(f"127.0.0.1:{self.ports[each]}" for each in numbers), OPTIONS)
 
-    def diverted(self):
-        text = self.execute("curl", "-fsS", "--noproxy", "*", f"127.0.0.1:{self.ports[2]}/metrics")
-        return int(re.search(r"^metastore_grpc_diverted_total (\d+)", text, re.MULTILINE)[1])
-
-    def put(self, channel):
-        return channel.unary_unary("/etcdserverpb.KV/Put").future(PUT, TIMEOUT_S)
+    def put(self, channel, request=PUT):
+        return channel.unary_unary("/etcdserverpb.KV/Put").future(request, TIMEOUT_S)
 
     def version(self):
         return int(self.call("kv/range", key=b64("/balanced"), keys_only=True).get("kvs", [{}])[0].get("version", 0))
@@ -38,13 +45,12 @@ class Divert(gate_test.Open):
     def check(self, state):
         if state not in DIVERTING:
             return
-        with self.channel(2) as probe:
-            self.assertTrue(probe.unary_unary("/grpc.health.v1.Health/Check")(b"", TIMEOUT_S))
-        before, version, writes = self.diverted(), self.version(), []
-        with self.connected if state in ("quarantined", "repairing") else self.channel(0, 1, 2) as channel:
-            until(lambda: writes.append(self.put(channel).result()) or self.diverted() > before, "a diverted call")
-            writes += [self.put(channel).result() for _ in range(6)]
-        self.assertEqual(self.version() - version, len(writes), state)
+        self.assertTrue(is_held(self.ports[2]), state)
+        version = self.version()
+        with self.connected if state in ("quarantined", "repairing") else self.channel(2, 0, 1) as channel:
+            for request in 3 * [PUT, LARGE_PUT]:
+                self.put(channel, request).result()
+        self.assertEqual(self.version() - version, 6, state)
 
     def test_a_client_with_all_endpoints_has_no_error(self):
         self.start_others(3)
@@ -61,29 +67,33 @@ class Divert(gate_test.Open):
         self.start_behind()
         with self.channel(2) as channel:
             write = self.put(channel)
-            until(self.diverted, "a diverted call")
-            time.sleep(1)  # Longer than a new client is held.
+            time.sleep(HELD_S)
+            self.assertFalse(write.done())
             self.relay.allow()
             write.result()
-        self.assertEqual((self.version(), self.diverted()), (1, 1))
+        self.assertEqual(self.version(), 1)
 
-    def test_a_client_is_recognized_by_every_api_worker(self):
-        self.env["METASTORE_API_WORKERS"] = "4"
+    def test_a_client_that_picks_the_first_endpoint_moves_on(self):
         self.start_behind()
-        channels = [self.enterContext(self.channel(2)) for _ in range(16)]
-        # These calls keep the first connections open, so that the next ones go to other workers.
-        probes = [channel.unary_stream("/grpc.health.v1.Health/Watch")(b"", TIMEOUT_S) for channel in channels]
-        for probe in probes:
-            next(probe)
-        writes = []
-        for channel in channels:
-            writes.append(self.put(channel))
-            until(lambda: self.diverted() >= len(writes), "a diverted call")
-        time.sleep(1)  # Longer than a new client is held.
-        self.relay.allow()
-        for write in writes:
-            write.result()
-        self.assertEqual(self.version(), len(writes))
+        target = "ipv4:" + ",".join(f"127.0.0.1:{self.ports[each]}" for each in (2, 0))
+        # The second option shortens the time limit of an attempt to connect.
+        with grpc.insecure_channel(target, [OPTIONS[0], ("grpc.min_reconnect_backoff_ms", 1000)]) as channel:
+            self.put(channel).result()
+        self.assertTrue(is_held(self.ports[2]))
+
+    def test_http_clients_and_metastorectl_reach_a_member_that_diverts(self):
+        self.start_others(3)
+        self.command = self.native(2, 3)
+        self.start()
+        self.open_streams()
+        self.crash()
+        self.relay.cut()
+        self.start()
+        url = f"http://127.0.0.1:{self.ports[2]}"
+        for protocol in "--http1.1", "--http2-prior-knowledge":
+            self.assertEqual(self.execute("curl", "-sS", "--noproxy", "*", protocol, url + "/readyz"), "no leader\n")
+        self.assertIn("past", self.raw("-e", url, "get", "/secret", "--local"))
+        self.assertTrue(is_held(self.ports[2]))
 
     def test_a_client_waits_for_a_cluster_that_is_starting(self):
         """Two of four members can elect no leader, and each could send the call on to the other."""
@@ -97,19 +107,19 @@ class Divert(gate_test.Open):
                                                  for each in self.local_status(f"n{number}")["members"]))
         with self.channel(0, 1) as channel:
             write = self.put(channel)
-            time.sleep(1)  # Longer than a new client is held.
+            time.sleep(HELD_S)
             self.addCleanup(self.kill, self.spawn(*self.native(3, 4)))
             write.result()
         self.assertEqual(self.version(), 1)
 
     @needs_etcd
-    def test_etcds_client_resends_a_large_write(self):
+    def test_etcds_client_waits_with_a_large_write(self):
         self.start_behind()
         client = self.spawn("etcdctl", f"--endpoints=127.0.0.1:{self.ports[2]}", f"--command-timeout={TIMEOUT_S}s",
                             f"--dial-timeout={TIMEOUT_S}s", "put", "/balanced")
         with client.stdin, open(client.stdin.fileno(), "wb", closefd=False) as buffered:
             buffered.write(b"v" * 500_000)
-        until(self.diverted, "a diverted call")
+        self.assertTrue(is_held(self.ports[2]))
         self.relay.allow()
         self.assertEqual((client.status(), self.version()), (0, 1))
 
@@ -117,12 +127,15 @@ class Divert(gate_test.Open):
         self.start_behind()
         self.open_streams()
         with self.channel(2) as channel:
+            states = []
+            grpc.channel_ready_future(channel).result(TIMEOUT_S)
+            channel.subscribe(states.append)
             for name in ("raftd", "storaged"):
                 self.kill_worker(name)
                 self.put(channel).result()
+            self.assertEqual(set(states), {grpc.ChannelConnectivity.READY})
             self.kill_worker("apid")
             until(lambda: self.put(channel).exception() is None, "a new connection")
-        self.assertEqual(self.diverted(), 0)
 
 
 class FullDisk(Case):
@@ -141,8 +154,7 @@ class FullDisk(Case):
             return self.enterContext(grpc.insecure_channel(target, OPTIONS)).unary_unary("/etcdserverpb.KV/Put")
 
         put = put_to(*members)
-        until(lambda: put.future(PUT, TIMEOUT_S).exception(TIMEOUT_S) is None
-              and "metastore_grpc_diverted_total 0" not in full.get("/metrics"), "a diverted call")
+        until(lambda: is_held(full.port), "a member that diverts")
         for _ in range(9):
             put(PUT, TIMEOUT_S)
         self.assertEqual(full.send("PUT", "/rest", "x")[0], 507)

@@ -3,9 +3,6 @@
 #include <string.h>
 
 #include "apid/v3/rpc/request_keys.h"
-#include "common/node/quorum.h"
-
-#define GO_AGENT "grpc-go/"
 
 #define COSTLY_BURST       200
 #define COSTLY_INTERVAL_MS 50
@@ -149,58 +146,6 @@ uint32_t access_gate_of(const struct rpc *rpc)
     return rules[id].gate;
 }
 
-/* Returns true if so many voters are starting, like this member, that the others are no majority.
- */
-static bool is_cluster_starting(const struct v3 *v3)
-{
-    struct ms_raft_status raft;
-    uint32_t voters = 0;
-    uint32_t starting = 0;
-
-    if (ms_status_page_read(v3->status_page, true, &raft) != MS_OK ||
-        ms_clock_now().ns >= raft.health_expires_ns) {
-        return false;
-    }
-    for (uint32_t i = 0; i < raft.member_count; i++) {
-        const struct ms_status_member *member = &raft.members[i];
-        const uint32_t problems = member->health.has_report ? member->health.report.problems : 0;
-
-        if (member->role == MS_MEMBER_VOTER) {
-            voters++;
-            starting += member->id == raft.self ||
-                        (problems & (MS_PROBLEM_NO_LEADER | MS_PROBLEM_CATCHING_UP)) != 0;
-        }
-    }
-    return starting > 0 && voters - starting < ms_quorum(voters);
-}
-
-bool access_divert(struct rpc *rpc)
-{
-    struct http_exchange *exchange = rpc->reply.exchange;
-    const uint32_t state = store_gate_state(rpc->v3->store);
-    const uint32_t gate = access_gate_of(rpc);
-    struct ms_bytes agent;
-    bool is_go;
-
-    if (!gate_diverts(state, gate) || !reply_is_grpc(&rpc->reply)) {
-        return false;
-    }
-    /*
-     * gRPC resends an unprocessed call only once, and only up to 256 KiB. If the next member would
-     * divert the call too, it had better wait here. etcd's Go client has no such limits after this
-     * error.
-     */
-    agent = http_header(exchange, "user-agent");
-    is_go = memmem(ms_bytes_chars(agent), agent.len_bytes, GO_AGENT, strlen(GO_AGENT)) != NULL;
-    if ((!is_go && gate_decide(state, gate).rejects == GATE_OPEN && is_cluster_starting(rpc->v3)) ||
-        !http_divert(exchange, is_go)) {
-        return false;
-    }
-    ms_metrics_add(rpc->v3->metrics, MS_METRIC_API_DIVERTED, 1);
-    rpc_reject(rpc, V3_ERROR_DIVERTED);
-    return true;
-}
-
 void access_serve(struct rpc *rpc)
 {
     const struct rule *rule = &rules[rpc->reply.call->id];
@@ -212,10 +157,6 @@ void access_serve(struct rpc *rpc)
     struct auth_call *call;
 
     rpc->denial = V3_ERROR_NONE;
-    if (store_gate_state(rpc->v3->store) != 0 && !rpc_is_long_lived(rpc->reply.call) &&
-        access_divert(rpc)) {
-        return;
-    }
     if (rpc->v3->audit != NULL && rpc->origin == NULL) {
         rpc->origin = auth_create_origin(rpc->v3->audit, rpc->reply.exchange,
                                          reply_is_grpc(&rpc->reply) ? "grpc" : "json",

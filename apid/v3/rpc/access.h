@@ -17,12 +17,6 @@ enum access_election {
 };
 
 /*
- * Ends a gRPC call that has had no effect, and returns true, if the gate prefers another member and
- * the client can be made to send the call there.
- */
-bool access_divert(struct rpc *rpc);
-
-/*
  * Sets rpc->user and calls rpc->handler, possibly later. If the user is unknown or lacks permission
  * for the method, rejects the call instead.
  *

@@ -28,7 +28,7 @@ const char *v3_error_text(enum v3_error error)
 
 bool v3_error_causes_resend(enum v3_error error)
 {
-    return error == V3_ERROR_DEADLINE || error == V3_ERROR_LEARNER || error == V3_ERROR_DIVERTED ||
+    return error == V3_ERROR_DEADLINE || error == V3_ERROR_LEARNER ||
            error == V3_ERROR_NO_CREDENTIALS || error == V3_ERROR_INVALID_TOKEN ||
            error == V3_ERROR_LOGIN_ENDED || error == V3_ERROR_NO_LEADER || error == V3_ERROR_BUSY;
 }

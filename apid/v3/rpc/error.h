@@ -86,7 +86,6 @@ enum v3_code {
     X(DEADLINE, DEADLINE_EXCEEDED, "context deadline exceeded")                                    \
     X(STOPPED, UNAVAILABLE, "etcdserver: server stopped")                                          \
     X(LEARNER, UNAVAILABLE, "etcdserver: rpc not supported for learner")                           \
-    X(DIVERTED, UNAVAILABLE, "there is no connection available")                                   \
     X(BAD_MEMBER_URLS, INVALID_ARGUMENT, "etcdserver: given member URLs are invalid")              \
     X(PEER_URL_EXISTS, FAILED_PRECONDITION, "etcdserver: Peer URLs already exists")                \
     X(TOO_MANY_LEARNERS, FAILED_PRECONDITION,                                                      \

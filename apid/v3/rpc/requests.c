@@ -494,9 +494,6 @@ void requests_begin(struct v3 *v3, const struct reply *reply, rpc_handler *handl
     if (rpc_is_long_lived(reply->call)) {
         rpc->opened = ms_clock_now();
         streams_add(rpc, input->timeout_ms);
-        if (access_divert(rpc)) {
-            return;
-        }
         if (!http_admit_long_lived(exchange, reply->call->id == V3_CALL_LEASE_KEEP_ALIVE
                                                  ? HTTP_SHARE_RENEWAL
                                                  : HTTP_SHARE_WAITING)) {

@@ -21,6 +21,7 @@ enum {
     VALUE_BYTES = 8,
     RESPONSE_MS = 3000,
     BACKOFF_MS = 1000,
+    HANDSHAKE_MS = 20000, /* gRPC's time limit for an attempt to connect. */
     /* The first writes after a new connection come quickly, because a member soon catches up. */
     QUICK_WRITES = 4,
     QUICK_PAUSE_MS = 10
@@ -31,6 +32,7 @@ static struct subchannel {
     nghttp2_session *session; /* NULL while there is no connection. */
     bool is_ready;            /* SETTINGS has arrived, and GOAWAY has not. */
     uint64_t retry_at_ms;
+    uint64_t dialed_ms;
     unsigned starts;
 } subchannels[HOST_LAST_MEMBER + 1];
 
@@ -39,7 +41,6 @@ static struct exchange {
     const struct subchannel *on;
     bool has_ended;
     bool is_unprocessed;
-    bool is_go;     /* The user agent is that of etcd's client. */
     char status[8]; /* The value of grpc-status, or "" if the member has sent none. */
     char text[512]; /* The value of grpc-message, or the start of the body. */
     size_t text_bytes;
@@ -132,6 +133,7 @@ static void dial(int host)
     *subchannel =
         (struct subchannel){.fd = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0),
                             .retry_at_ms = task_now_ms() + BACKOFF_MS,
+                            .dialed_ms = task_now_ms(),
                             .starts = machines[host].starts};
     check_that(subchannel->fd >= 0 && nghttp2_session_callbacks_new(&callbacks) == 0, "no socket");
     nghttp2_session_callbacks_set_send_callback(callbacks, send_frames);
@@ -175,8 +177,12 @@ static void pump(uint64_t limit_ms)
     struct pollfd fds[COUNT_OF(subchannels)];
 
     for (int host = 0; host <= HOST_LAST_MEMBER; host++) {
-        const struct subchannel *subchannel = &subchannels[host];
+        struct subchannel *subchannel = &subchannels[host];
 
+        if (subchannel->session != NULL && !subchannel->is_ready && subchannel->retry_at_ms != 0 &&
+            task_now_ms() >= subchannel->dialed_ms + HANDSHAKE_MS) {
+            disconnect(subchannel);
+        }
         if (subchannel->session == NULL && (machine_hosts(ROLES_MEMBER) & HOST_BIT(host)) != 0 &&
             (task_now_ms() >= subchannel->retry_at_ms ||
              subchannel->starts != machines[host].starts)) {
@@ -210,20 +216,18 @@ static void request(struct subchannel *subchannel, const char *path)
 {
     const bool is_put = strcmp(path, PUT_PATH) == 0;
     const struct user_header user = users_basic("tester", CONFIG_PASSWORD);
-    const bool is_go = !task_one_in(&random_state, 4);
     const nghttp2_nv fields[] = {field(":method", is_put ? "POST" : "GET"),
-                                 field(":scheme", "http"), field(":authority", "localhost"),
+                                 field(":scheme", "http"),
+                                 field(":authority", "localhost"),
                                  field(":path", path),
                                  field("content-type", is_put ? "application/grpc" : "text/plain"),
                                  field("grpc-timeout", "300m"),
-                                 /* A member diverts these two in different ways. */
-                                 field("user-agent", is_go ? "grpc-go/1" : "grpc-c/1"),
                                  field("authorization", user.line + strlen(USERS_HEADER_START))};
     const uint64_t end_ms = task_now_ms() + RESPONSE_MS;
 
     exchange = (struct exchange){.on = subchannel, .has_ended = true, .is_unprocessed = true};
     if (subchannel->is_ready) {
-        exchange = (struct exchange){.on = subchannel, .is_go = is_go};
+        exchange = (struct exchange){.on = subchannel};
         check_that(nghttp2_submit_request(
                        subchannel->session, NULL, fields, COUNT_OF(fields) - !config.has_auth,
                        is_put ? &(nghttp2_data_provider){.read_callback = read_put} : NULL,
@@ -257,23 +261,23 @@ static const char *inability_of(struct subchannel *subchannel)
 static bool write_to(int host)
 {
     struct subchannel *subchannel = &subchannels[host];
-    /* Release 0.4.0 diverts no clients. */
+    /* Release 0.5.0 completes the handshake, and relies on the client to resend. */
     const char *inability = machines[host].is_old ? NULL : inability_of(subchannel);
     struct exchange failure;
 
     request(subchannel, PUT_PATH);
     if (exchange.is_unprocessed || strstr(exchange.text, "no connection available") != NULL ||
         strstr(exchange.text, "not supported for learner") != NULL) {
-        task_note("count: 1 diverted writes");
+        task_note("count: 1 resent writes");
         return true;
     }
     if (strcmp(exchange.status, "0") == 0) {
         check_that(memmem(exchange.text, exchange.text_bytes, value, VALUE_BYTES) == NULL,
-                   "a diverted write was applied twice: %s", value);
-    } else if (exchange.status[0] != '\0' && inability != NULL && exchange.is_go) {
+                   "a resent write was applied twice: %s", value);
+    } else if (exchange.status[0] != '\0' && inability != NULL) {
         /*
-         * The member has sent the error itself, so no fault of the network explains it. Other
-         * clients are not diverted while the cluster has no healthy majority.
+         * The member has sent the error itself, so no fault of the network explains it. If it has
+         * only just become unable, its GOAWAY prevents the second probe.
          */
         failure = exchange;
         check_that(inability_of(subchannel) != inability,

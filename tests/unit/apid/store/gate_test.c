@@ -44,9 +44,19 @@ Test(gate, a_running_member_with_intact_data_diverts_nobody)
                            GATE_BIT(GATE_STALLED) | GATE_BIT(GATE_SEEDING) |
                            GATE_BIT(GATE_SUPERSEDED);
 
-    cr_assert_not(gate_diverts(state, UINT32_MAX));
-    cr_assert_not(gate_diverts(GATE_BIT(GATE_CONDITION_COUNT) - 1, GATE_PROBE));
-    cr_assert_not(gate_diverts(GATE_BIT(GATE_STARTED), GATE_LOCAL | GATE_KEYS | GATE_DIAGNOSIS));
+    cr_assert_not(gate_diverts(state));
+}
+
+Test(gate, a_starting_member_diverts_clients_unless_it_is_a_replica_that_serves_alone)
+{
+    const uint32_t alone = GATE_BIT(GATE_STARTED) | GATE_BIT(GATE_NO_LEADER);
+    const uint32_t replica = alone | GATE_BIT(GATE_NEW_LEARNER);
+
+    cr_assert(gate_diverts(alone));
+    cr_assert_not(gate_diverts(replica));
+    cr_assert(gate_diverts(replica | GATE_BIT(GATE_OLD_USERS)));
+    cr_assert(gate_diverts(replica | GATE_BIT(GATE_JOINING)));
+    cr_assert(gate_diverts(replica & ~GATE_BIT(GATE_NO_LEADER)));
 }
 
 /* Starts a member that has a leader but has not caught up, and returns a connection to it. */
