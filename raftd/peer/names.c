@@ -83,8 +83,11 @@ static void on_looked_up(uv_getaddrinfo_t *request, int status, struct addrinfo 
 
     name->is_looking_up = false;
     name->first_result_ms = MIN(name->first_result_ms, peers_now_ms(peers));
-    /* If no name server has responded, the previous addresses are still the best guess. */
-    if (status != UV_EAI_AGAIN) {
+    /*
+     * No error proves that the name is gone. glibc reports only that of the last source in
+     * nsswitch.conf, which hides an unreachable name server.
+     */
+    if (status == 0) {
         uv_freeaddrinfo(name->addresses);
         name->addresses = found;
     }

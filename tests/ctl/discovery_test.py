@@ -1,6 +1,8 @@
 """Tests of --discovery-srv and of slow lookups, with the system's resolver and a DNS server in a private network."""
+import contextlib
 import os
 import pathlib
+import signal
 import socket
 import socketserver
 import struct
@@ -10,6 +12,7 @@ import time
 import unittest
 
 from fixture import FAILED, LIVENESS_DEADLINE, NODE, USAGE, Case, isolate, until
+from gate_client import Relay
 from pki import Certificate, authority, joined
 
 A, SRV = 1, 33
@@ -101,6 +104,44 @@ class SlowNameServer(DnsCase):
         for number in 1, 2, 3:
             self.node(number, 3, "--auto-membership")
         self.wait_for_write(3)
+
+
+class ResettingRelay(Relay):
+    def __init__(self, port, target):
+        self.connections = []
+        super().__init__(port, target)
+
+    def serve(self, near):
+        self.connections.append(near)
+        super().serve(near)
+
+    def reset(self):
+        for each in list(self.connections):
+            with contextlib.suppress(OSError):  # It has ended already.
+                each.shutdown(socket.SHUT_RDWR)
+
+
+class FailedLookups(DnsCase):
+    """With another source after `dns` in nsswitch.conf, an outage looks like a name that does not exist."""
+
+    def test_members_and_metastorectl_keep_the_last_addresses(self):
+        relays = [self.enterContext(ResettingRelay(2380 + n, 2390 + n)) for n in (1, 2)]
+        pairs = ",".join(f"n{n}=http://n1.example.test:{2380 + n}" for n in (1, 2))
+        for n in 1, 2:
+            self.start_server(*self.node_command(
+                f"--name=n{n}", f"--node-dir=n{n}", f"--initial-cluster={pairs}", f"--listen=127.0.0.{n}", "--port=2379",
+                f"--listen-peer-urls=http://127.0.0.1:{2390 + n}", "--peer-allow-plaintext"))
+        self.wait_for_write(1)
+        watch = self.spawn(NODE, "metastorectl", "-en1.example.test:2379", "watch", "/round", "--since=1", "-oraw")
+        # The first attempt after the change can use the addresses before its lookup has failed.
+        for text in "before", "first", "second", "third":
+            self.ctl("-e127.0.0.2:2379", "put", "/round", text)
+            until(lambda text=text: text in watch.line())
+            self.dns.zone = {}
+            os.kill(self.worker("n1", "apid"), signal.SIGKILL)
+            for relay in relays:
+                relay.reset()
+            self.wait_for_write(1)
 
 
 class Discovery(DnsCase):

@@ -51,7 +51,8 @@ static void *run_lookup(void *ctx)
 
     (void)pthread_mutex_lock(&lock);
     host->status = status;
-    if (status != EAI_AGAIN) {
+    /* No error proves that the name is gone, because glibc reports only that of its last source. */
+    if (status == 0) {
         host->result = result;
     }
     (void)eventfd_write(host->done_fd, 1); /* A single write cannot overflow the counter. */

@@ -41,8 +41,8 @@ int resolver_begin(const struct resolver_name *name, struct resolver_result *out
                    struct ms_err *err);
 
 /*
- * Sets *out to the last result of a name whose lookup has ended. If no name server has responded,
- * that is the result before. Returns MS_EUNAVAILABLE if it is empty.
+ * Sets *out to the last result of a name whose lookup has ended. If that lookup has failed,
+ * it is the result before. Returns MS_EUNAVAILABLE if it is empty.
  */
 int resolver_end(const struct resolver_name *name, struct resolver_result *out, struct ms_err *err);
 
