@@ -235,6 +235,9 @@ void stop_removed(struct supervisor *s);
  */
 void stop_begin(struct supervisor *s, enum ms_exit exit_status, const char *reason);
 
+/* Asks the service manager to allow the time that a shutdown can take, if it begins now. */
+void stop_extend_timeout(const struct supervisor *s);
+
 /* Makes all deadlines of the current shutdown expire immediately. */
 void stop_force(struct supervisor *s);
 

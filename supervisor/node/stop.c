@@ -24,6 +24,8 @@
  * is short, because most requests can no longer complete after a failure.
  */
 #define DRAIN_AFTER_FAULT_MS 1000
+/* Time that a stop may take for the archive's last segment, and between the workers' deadlines. */
+#define STOP_MARGIN_MS 10000
 
 static uint64_t stop_deadline_ms(const struct supervisor *s, const struct worker *worker)
 {
@@ -62,6 +64,15 @@ static uint64_t drain_deadline_ms(const struct supervisor *s)
         return 0;
     }
     return has_failed(s) && deadline > DRAIN_AFTER_FAULT_MS ? DRAIN_AFTER_FAULT_MS : deadline;
+}
+
+void stop_extend_timeout(const struct supervisor *s)
+{
+    const uint64_t stop_ms = drain_deadline_ms(s) + 2 * STOP_QUICK_MS +
+                             s->config.election_timeout_ms + STOP_STORAGE_MS + STOP_MARGIN_MS;
+    struct ms_err ignored; /* The service manager then applies the timeout that it has. */
+
+    (void)notify_extend(stop_ms, &ignored);
 }
 
 static const struct ms_control_empty empty;
@@ -158,6 +169,7 @@ void stop_begin(struct supervisor *s, enum ms_exit exit_status, const char *reas
         notify_status(&err, "stopping: %s", reason) != MS_OK) {
         ms_log_err(MS_LOG_WARN, "failed to notify the service manager", &err);
     }
+    stop_extend_timeout(s);
     s->stop_phase = 0;
     enter_stop_phase(s);
     stop_advance(s);

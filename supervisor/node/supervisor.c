@@ -116,6 +116,8 @@ static void on_membership(uv_timer_t *timer)
         (ms_status_get(&s->status_page->raftd.may_stop) != 0 ||
          ms_clock_elapsed_ms(s->raftd_seen_at, now) >= RESTART_DELAY_MAX_MS / 2)) {
         stop_begin(s, MS_EXIT_OK, "SIGTERM");
+    } else if (s->stop_signal_at.ns != 0) {
+        stop_extend_timeout(s); /* raftd limits the wait. */
     }
 }
 

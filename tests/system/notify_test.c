@@ -28,6 +28,7 @@ Test(notify, ready_and_stopping_are_notified)
     ASSERT_STATUS(http_put(client, "/k", "v", &response), 204);
     cr_assert_eq(kill(node.pid, SIGTERM), 0);
     cr_assert(node_wait_notify(&node, "STOPPING=1", NODE_DEADLINE_MS, text, sizeof(text)));
+    cr_assert(node_wait_notify(&node, "EXTEND_TIMEOUT_USEC=", NODE_DEADLINE_MS, NULL, 0));
     cr_assert_eq(node_wait_exit(&node, NODE_DEADLINE_MS), 0);
     node_finish(&node);
 }
