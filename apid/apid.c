@@ -203,6 +203,8 @@ int apid_init(struct apid *apid, const struct http_options *http, const struct s
     slow_log_set_threshold(&apid->slow_log, 0);
     apid->activity = (struct activity){.auth = apid->auth, .store = apid->store};
     apid->rest = *rest;
+    ms_queue_init(&apid->rest.probes.covered);
+    ms_queue_init(&apid->rest.probes.later);
     apid->rest.auth = apid->auth;
     apid->rest.slow_log = &apid->slow_log;
     apid->rest.activity = &apid->activity;

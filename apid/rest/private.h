@@ -5,6 +5,7 @@
  *   reads.c    GET of a key or a prefix
  *   writes.c   PUT, DELETE and PATCH
  *   members.c  membership changes
+ *   probes.c   health probes
  *   watch.c    watches as server-sent events
  *   call.c     helpers for deferring and sending responses
  */
@@ -64,6 +65,9 @@ void writes_start(const struct call *call);
 
 /* Handles a request to add or remove a member. `call` is borrowed. */
 void members_start(const struct call *call);
+
+/* Handles /health, /livez or /readyz. `call` is borrowed. */
+void probes_start(const struct call *call);
 
 /* Returns the keys that a watch request selects. They are valid until the request ends. */
 struct ms_key_range watch_range_of(const struct call *call);

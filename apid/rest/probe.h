@@ -1,5 +1,5 @@
 /*
- * The named checks that etcd's /livez and /readyz consist of. health.c evaluates them.
+ * The named checks of /livez and /readyz. All but `writable` are etcd's. health.c evaluates them.
  */
 #ifndef METASTORE_APID_REST_PROBE_H
 #define METASTORE_APID_REST_PROBE_H
@@ -9,7 +9,8 @@
     X(DATA_CORRUPTION, "data_corruption")     \
     X(SERIALIZABLE_READ, "serializable_read") \
     X(LINEARIZABLE_READ, "linearizable_read") \
-    X(NON_LEARNER, "non_learner")
+    X(NON_LEARNER, "non_learner")             \
+    X(WRITABLE, "writable")
 
 enum probe_check {
 #define PROBE_ENUM(enumerator, name) PROBE_##enumerator,

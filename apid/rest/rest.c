@@ -24,19 +24,18 @@ struct route {
     const char *method; /* The corresponding method of etcd, for the audit log. */
 };
 
-static void respond_with_status(const struct call *call)
+static void respond_with_version(const struct call *call)
 {
-    const struct response response =
-        status_endpoints_response(call->rest, call->exchange, &call->request, call->started);
+    const struct response response = status_endpoints_version(call->rest->storage);
 
     call_respond(call, &response);
 }
 
 static void respond_with_metrics(const struct call *call)
 {
-    const struct response response = tenant_metrics_add(
-        call->rest->store, call->exchange, call->user,
-        status_endpoints_response(call->rest, call->exchange, &call->request, call->started));
+    const struct response response =
+        tenant_metrics_add(call->rest->store, call->exchange, call->user,
+                           status_endpoints_metrics(call->rest, call->exchange, call->started));
 
     call_respond(call, &response);
 }
@@ -51,11 +50,11 @@ static const struct route routes[] = {
     [API_WATCH] = {watch_start, WATCH_GATE, MS_NEED_OP, .method = "Watch"},
     [API_MEMBER_ADD] = {members_start, GATE_QUORUM, MS_NEED_ROOT, .method = "MemberAdd"},
     [API_MEMBER_REMOVE] = {members_start, GATE_QUORUM, MS_NEED_ROOT, .method = "MemberRemove"},
-    [API_HEALTH] = {respond_with_status, GATE_PROBE, .method = NULL},
-    [API_LIVEZ] = {respond_with_status, GATE_PROBE, .method = NULL},
-    [API_READYZ] = {respond_with_status, GATE_PROBE, .method = NULL},
+    [API_HEALTH] = {probes_start, GATE_PROBE, .method = NULL},
+    [API_LIVEZ] = {probes_start, GATE_PROBE, .method = NULL},
+    [API_READYZ] = {probes_start, GATE_PROBE, .method = NULL},
     [API_METRICS] = {respond_with_metrics, GATE_PROBE, MS_NEED_ANY_USER, .method = NULL},
-    [API_VERSION] = {respond_with_status, GATE_PROBE, .method = NULL},
+    [API_VERSION] = {respond_with_version, GATE_PROBE, .method = NULL},
 };
 static_assert(sizeof(routes) / sizeof(routes[0]) == API_UNKNOWN, "every request needs a route");
 

@@ -29,6 +29,14 @@ struct rest_metrics {
     struct ms_instant bucket; /* See ms_clock_take_token(). */
 };
 
+/* The health probes that wait for the quorum; see probes.c. The owner initializes the queues. */
+struct rest_probes {
+    struct store_read_request barrier;
+    bool is_confirming;      /* The barrier is running. */
+    struct ms_queue covered; /* The probes that arrived before it began. */
+    struct ms_queue later;
+};
+
 struct rest {
     struct store *store;
     struct watch_hub *watches;
@@ -44,6 +52,7 @@ struct rest {
     size_t body_max; /* --max-request-bytes; see STORE_REQUEST_SLACK_BYTES. */
     enum ms_storage_kind storage;
     struct rest_metrics last_metrics;
+    struct rest_probes probes;
     bool draining;
 };
 
@@ -52,9 +61,19 @@ void rest_on_request(void *ctx, struct http_exchange *exchange, const struct req
 
 /* ---- status_endpoints.c ---- */
 
-/* Returns the response for /health, /livez, /readyz, /metrics or /version. Send it at once. */
-struct response status_endpoints_response(struct rest *rest, struct http_exchange *exchange,
-                                          const struct api_request *request, struct ms_instant now);
+/*
+ * Returns the response for /health, /livez or /readyz. If is_unconfirmed is true, a probe that asks
+ * about the quorum fails.
+ */
+struct response status_endpoints_probe(const struct rest *rest, struct http_exchange *exchange,
+                                       const struct api_request *request, bool is_unconfirmed);
+
+/* Returns the response for /metrics. Send it at once. */
+struct response status_endpoints_metrics(struct rest *rest, const struct http_exchange *exchange,
+                                         struct ms_instant now);
+
+/* Returns the response for /version. */
+struct response status_endpoints_version(enum ms_storage_kind storage);
 
 /* ---- tenant_metrics.c ---- */
 

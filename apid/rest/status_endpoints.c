@@ -11,6 +11,7 @@
 #include "common/kv/alarm.h"
 #include "common/node/etcd_version.h"
 #include "common/status/metrics_render.h"
+#include "common/status/promotion.h"
 
 /* Space for the metrics text to grow before its buffer must be replaced. */
 #define METRICS_SPARE_BYTES ((size_t)16 << 10)
@@ -21,6 +22,7 @@
 
 static struct health_state collect_health(const struct rest *rest, struct ms_instant now)
 {
+    const struct ms_status_page *page = store_status_page(rest->store);
     bool in_memory = rest->storage == MS_STORAGE_MEMORY;
     const uint32_t gate_state = store_gate_state(rest->store);
     struct store_health store;
@@ -38,7 +40,8 @@ static struct health_state collect_health(const struct rest *rest, struct ms_ins
         .alarms = store.alarms,
         .store_open = store.is_open,
         .draining = rest->draining || (gate_state & GATE_BIT(GATE_REMOVED)) != 0,
-        .awaits_auth = ms_status_get(&store_status_page(rest->store)->supervisor.awaits_auth) != 0,
+        .awaits_auth = ms_status_get(&page->supervisor.awaits_auth) != 0,
+        .is_standby = ms_status_get(&page->storaged.is_standby) != 0,
         .applied = store.applied,
         .raftd_down_ms = store.raftd_down_ms,
         .storaged_down_ms = store.storaged_down_ms,
@@ -57,6 +60,7 @@ static struct health_state collect_health(const struct rest *rest, struct ms_ins
                            unavailable_ms <= rest->election_timeout_ms;
         state.log_full = state.log_full || store.raft.log_full != 0;
         state.is_learner = store.raft.is_learner != 0;
+        state.awaits_promotion = state.is_learner && ms_promotion_is_pending(page);
         state.log_stalled = store.raft.log_stalled != 0;
         state.quorum_stalled = store.raft.quorum_stalled != 0;
         state.catch_up_index = store.raft.catch_up_index;
@@ -157,8 +161,8 @@ static bool render_metrics(const struct rest *rest, struct rest_metrics *cache)
     return true;
 }
 
-static struct response metrics_response(struct rest *rest, const struct http_exchange *exchange,
-                                        struct ms_instant now)
+struct response status_endpoints_metrics(struct rest *rest, const struct http_exchange *exchange,
+                                         struct ms_instant now)
 {
     struct rest_metrics *cache = &rest->last_metrics;
 
@@ -176,7 +180,7 @@ static struct response metrics_response(struct rest *rest, const struct http_exc
                              .body_bytes = cache->len_bytes};
 }
 
-static struct response version_response(enum ms_storage_kind storage)
+struct response status_endpoints_version(enum ms_storage_kind storage)
 {
 #define VERSION_BODY(storage_)                                  \
     "{\"metastore\":\"" MS_VERSION "\",\"storage\":\"" storage_ \
@@ -192,54 +196,26 @@ static struct response version_response(enum ms_storage_kind storage)
                              .body_is_stable = true};
 }
 
-static struct response probe_response(const struct health_state *state,
-                                      struct http_exchange *exchange,
-                                      const struct api_request *request)
+struct response status_endpoints_probe(const struct rest *rest, struct http_exchange *exchange,
+                                       const struct api_request *request, bool is_unconfirmed)
 {
     const bool excludes_no_space = (request->excluded & MS_ALARM_BIT(MS_ALARM_NO_SPACE)) != 0;
     const struct health_probe probe = {.is_liveness = request->kind == API_LIVEZ,
                                        .excludes_no_space = excludes_no_space,
                                        .is_verbose = request->is_verbose,
                                        .checks = request->checks};
+    struct health_state state = collect_health(rest, ms_clock_now());
 
-    if (request->has_checks) {
-        return health_probe_response(state, &probe, http_alloc(exchange, HEALTH_REPORT_BYTES));
-    }
-    return probe.is_liveness ? livez_response(state) : readyz_response(state);
-}
-
-struct response status_endpoints_response(struct rest *rest, struct http_exchange *exchange,
-                                          const struct api_request *request, struct ms_instant now)
-{
-    struct health_state state;
-
-    switch (request->kind) {
-    case API_HEALTH:
-        state = collect_health(rest, now);
+    state.is_unconfirmed = is_unconfirmed;
+    if (request->kind == API_HEALTH) {
         /* As in etcd, a serializable health check does not require a leader. */
-        state.has_leader =
-            request->serializable ||
-            (state.has_leader && gate_serves(gate_decide(state.gate_state, GATE_LOCAL)));
+        state.has_leader = request->serializable ||
+                           (state.has_leader && !is_unconfirmed && !state.awaits_promotion &&
+                            gate_serves(gate_decide(state.gate_state, GATE_LOCAL)));
         return health_response(&state, request->excluded);
-    case API_LIVEZ:
-    case API_READYZ:
-        state = collect_health(rest, now);
-        return probe_response(&state, exchange, request);
-    case API_METRICS:
-        return metrics_response(rest, exchange, now);
-    case API_VERSION:
-        return version_response(rest->storage);
-    case API_GET:
-    case API_DELETE_PREFIX:
-    case API_PATCH:
-    case API_PUT:
-    case API_DELETE:
-    case API_LIST:
-    case API_WATCH:
-    case API_MEMBER_ADD:
-    case API_MEMBER_REMOVE:
-    case API_UNKNOWN:
-        break;
     }
-    return response_error(API_ERROR_INTERNAL);
+    if (request->has_checks) {
+        return health_probe_response(&state, &probe, http_alloc(exchange, HEALTH_REPORT_BYTES));
+    }
+    return probe.is_liveness ? livez_response(&state) : readyz_response(&state);
 }

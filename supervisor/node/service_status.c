@@ -2,6 +2,7 @@
  * Reports the overall state of the node to the service manager and to the log.
  */
 #include "common/base/log.h"
+#include "common/status/promotion.h"
 #include "supervisor/node/notify.h"
 #include "supervisor/node/private.h"
 
@@ -34,7 +35,8 @@ static bool needs_retry(int rc, const struct ms_err *err)
     return rc == MS_EAGAIN;
 }
 
-/* Under etcd's command line, the node is ready only once it has caught up, as etcd is. */
+/* Under etcd's command line, the node is ready only once it has caught up, as etcd is, and a new
+ * voter only once it votes. */
 static bool awaits_cluster(const struct supervisor *s)
 {
     return uv_is_active((const uv_handle_t *)&s->announce_timer) != 0;
@@ -107,7 +109,8 @@ void service_status_announce(uv_timer_t *timer)
 {
     struct supervisor *s = timer->data;
 
-    if (s->state == NODE_SERVING && service_status_has_caught_up(s->status_page)) {
+    if (s->state == NODE_SERVING && service_status_has_caught_up(s->status_page) &&
+        !ms_promotion_is_pending(s->status_page)) {
         ms_log_plain(MS_LOG_INFO, "ready to serve client requests");
         (void)uv_timer_stop(timer);
         s->status_pending = true;

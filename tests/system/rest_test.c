@@ -527,7 +527,8 @@ Test(rest, status_endpoints_respond)
     ASSERT_STATUS(http_get(client, "/livez?verbose", &response), 200);
     assert_body("[+]serializable_read ok\nok\n");
     ASSERT_STATUS(http_get(client, "/readyz?verbose&exclude=data_corruption", &response), 200);
-    assert_body("[+]serializable_read ok\n[+]linearizable_read ok\n[+]non_learner ok\nok\n");
+    assert_body(
+        "[+]serializable_read ok\n[+]linearizable_read ok\n[+]non_learner ok\n[+]writable ok\nok\n");
     ASSERT_STATUS(http_get(client, "/version", &response), 200);
     cr_assert_not_null(strstr(response.body, "\"metastore\""));
     ASSERT_STATUS(http_get(client, "/metrics", &response), 200);

@@ -29,7 +29,7 @@ Test(http, status_endpoints_share_a_keep_alive_connection)
     expect_part(response, "content-type: application/json\r\n");
     expect_part(response, "\r\nServer: metastore\r\n");
     expect_part(response, "{\"metastore\":\"" MS_VERSION "\"");
-    response = fixture_request(fd, "GET /health HTTP/1.1\r\nHost: x\r\n\r\n");
+    response = fixture_request(fd, "GET /health?serializable=true HTTP/1.1\r\nHost: x\r\n\r\n");
     expect_start(response, "HTTP/1.1 200 OK\r\n");
     expect_part(response, "\r\n\r\n{\"health\":\"true\"}");
     response = fixture_request(fd, "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n");
@@ -477,7 +477,7 @@ Test(http, idle_connections_are_closed_at_the_limit)
 
 Test(http, health_fails_if_storaged_never_starts_serving)
 {
-    static const char request[] = "GET /health HTTP/1.1\r\nHost: x\r\n\r\n";
+    static const char request[] = "GET /health?serializable=true HTTP/1.1\r\nHost: x\r\n\r\n";
     const struct ms_instant start = ms_clock_now();
     int fd;
 

@@ -117,7 +117,8 @@ Test(health, named_checks_are_reported_in_etcds_format)
            "[-]data_corruption failed: alarm activated: CORRUPT\n"
            "[+]serializable_read ok\n"
            "[-]linearizable_read failed: no leader\n"
-           "[-]non_learner failed: not supported for learner\n\n");
+           "[-]non_learner failed: not supported for learner\n"
+           "[+]writable ok\n\n");
     probe = (struct health_probe){.is_verbose = true, .checks = PROBE_BIT(PROBE_SERIALIZABLE_READ)};
     expect(health_probe_response(&state, &probe, text), 200, "[+]serializable_read ok\nok\n");
     state.store_open = false;

@@ -69,5 +69,6 @@ Test(rest_outage, a_halted_member_says_why_it_does_not_serve)
                     "stopped serving");
     expect_response("DELETE /a HTTP/1.1\r\nHost: x\r\n\r\n", "HTTP/1.1 503", "stopped serving");
     halt(MS_OUTAGE_NONE);
-    expect_response("GET /health HTTP/1.1\r\nHost: x\r\n\r\n", "HTTP/1.1 200", "true");
+    expect_response("GET /health?serializable=true HTTP/1.1\r\nHost: x\r\n\r\n", "HTTP/1.1 200",
+                    "true");
 }

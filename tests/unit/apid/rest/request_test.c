@@ -354,7 +354,10 @@ Test(request, probes_select_etcds_checks)
     cr_assert(simple("GET", "/livez?verbose")->request.is_verbose);
     cr_assert_eq(simple("GET", "/livez?verbose=1")->request.checks, PROBE_LIVEZ_CHECKS);
     cr_assert_eq(simple("GET", "/readyz?exclude=unknown&exclude=")->request.checks,
-                 PROBE_READYZ_CHECKS);
+                 PROBE_READYZ_CHECKS & ~PROBE_BIT(PROBE_WRITABLE));
+    cr_assert_eq(simple("GET", "/readyz?verbose")->request.checks, PROBE_READYZ_CHECKS);
+    cr_assert_eq(simple("GET", "/readyz/writable")->request.checks,
+                 PROBE_BIT(PROBE_WRITABLE) | PROBE_BIT(PROBE_LINEARIZABLE_READ));
     cr_assert_eq(
         simple("GET", "/readyz?exclude=non_learner&exclude=linearizable_read")->request.checks,
         PROBE_BIT(PROBE_DATA_CORRUPTION) | PROBE_BIT(PROBE_SERIALIZABLE_READ));

@@ -369,6 +369,47 @@ Test(rest, linearizable_read_asks_for_an_index)
     (void)close(fd);
 }
 
+/* Sends a probe that must wait, and returns its connection. */
+static int start_probe(void)
+{
+    const size_t waiting = http_open_exchanges(fixture.apid.http);
+    const int fd = fixture_connect(fixture.port);
+
+    fixture_send(fd, "GET /readyz HTTP/1.1\r\nHost: x\r\n\r\n");
+    while (http_open_exchanges(fixture.apid.http) == waiting) {
+        fixture_run_once();
+    }
+    return fd;
+}
+
+Test(rest, probes_share_one_read_that_began_after_they_arrived)
+{
+    int fds[4];
+
+    memory_create();
+    (void)memory_put("/a", "value", 5);
+    memory_close_writer();
+    fixture_start(1000);
+    fixture_status(2, MEMORY_APPLIED);
+    fixture_open_store(1, 0);
+    fds[0] = start_probe();
+    fds[1] = start_probe();
+    fds[2] = start_probe();
+    cr_assert_eq(fixture.apid.store->deadlines.count, 1);
+    respond_to_read_index(MEMORY_APPLIED);
+    fixture_expect_start(fixture_receive(fds[0], false), "HTTP/1.1 200");
+    fds[3] = start_probe();
+    /* Nobody responds to the second read. */
+    for (size_t i = 1; i < 4; i++) {
+        fixture_expect_part(fixture_receive(fds[i], false), "a linearizable read did not succeed");
+        (void)close(fds[i]);
+    }
+    fixture_wait_for(0);
+    view_close(&fixture.apid.store->view);
+    memory_remove();
+    (void)close(fds[0]);
+}
+
 Test(rest, read_waits_for_the_store_to_catch_up)
 {
     struct ms_ipc_message message;
