@@ -16,7 +16,7 @@ PEER_PORTS = (2380, 22380, 32380)
 HIDDEN_PORT = 32381  # The third member listens here, behind the slow link.
 SLOW_BYTES_PER_S = 400_000
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
-# Longer than a member holds a connection, so that kube-apiserver tries it more than once.
+# As long as gRPC waits for a handshake, so that the writes outlast an attempt to connect.
 WRITING_S = 20
 
 is_slow = threading.Event()
