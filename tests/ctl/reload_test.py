@@ -1,8 +1,7 @@
 """Tests that a reload and a restart agree about a changed configuration file."""
 import pathlib
-import subprocess
 
-from fixture import FAILED, NODE, STORAGES, TIMEOUT_S, Case, free_ports
+from fixture import FAILED, STORAGES, Case, free_ports
 
 
 class Reload(Case):
@@ -29,9 +28,8 @@ class Reload(Case):
         self.assertEqual(node.stop(), 0)
         for lines, text in cases.items():
             self.configure(lines)
-            start = subprocess.run(node.args, cwd=self.dir, env=self.env, capture_output=True, text=True, timeout=TIMEOUT_S)
-            self.assertEqual(start.returncode, FAILED, lines)
-            self.assertIn(text, start.stderr)
+            self.execute(*node.args, status=FAILED)
+            self.assertIn(text, self.stderr)
 
     def test_a_restart_that_a_reload_accepts_succeeds(self):
         self.configure()
