@@ -53,11 +53,11 @@ static int find_group(const char *name, gid_t *out, struct ms_err *err)
 }
 
 /*
- * Looks up USER[:GROUP], and gives the process the user's supplementary groups. USER may be a
- * numeric id without an account, as is common in containers. In that case, the group id defaults to
- * the user id.
+ * Looks up USER[:GROUP]. USER may be a numeric id without an account, as is common in containers.
+ * In that case, *out is NULL, and the group id defaults to the user id.
  */
-static int adopt_groups(const char *option, struct privileges_user *user, struct ms_err *err)
+static int find_user(const char *option, struct privileges_user *user, const struct passwd **out,
+                     struct ms_err *err)
 {
     char text[MS_CONFIG_ADDR_BYTES];
     char *group = text;
@@ -79,6 +79,23 @@ static int adopt_groups(const char *option, struct privileges_user *user, struct
         return MS_EINVAL;
     }
     user->must_switch = user->uid != geteuid() || (group != NULL && user->gid != getegid());
+    *out = account;
+    return MS_OK;
+}
+
+int privileges_check_user(const char *option, struct ms_err *err)
+{
+    const struct passwd *account;
+
+    return find_user(option, &(struct privileges_user){0}, &account, err);
+}
+
+/* Looks up USER[:GROUP], and gives the process the user's supplementary groups. */
+static int adopt_groups(const char *option, struct privileges_user *user, struct ms_err *err)
+{
+    const struct passwd *account = NULL;
+
+    MS_TRY(find_user(option, user, &account, err));
     if (user->must_switch &&
         (account != NULL ? initgroups(account->pw_name, user->gid) : setgroups(0, NULL)) != 0) {
         return ms_err_set(err, MS_EPERM, errno, "only root can switch to --user %s", option);

@@ -24,6 +24,9 @@ struct privileges_user {
     int parent_death_signal; /* The PR_SET_PDEATHSIG setting that the process started with. */
 };
 
+/* Returns MS_EINVAL if the user or the group in a value of --user is unknown. */
+int privileges_check_user(const char *option, struct ms_err *err);
+
 /*
  * Looks up --user into *user, and calls datadir_open() as that user. Missing directories are
  * created for the user, but existing ones keep their owner. Returns MS_EINVAL if the user or group

@@ -6,11 +6,13 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/base/bytes.h"
 #include "supervisor/datadir/datadir.h"
 #include "supervisor/datadir/layout.h"
 #include "supervisor/datadir/wal_dir.h"
 #include "supervisor/etcd/data_files.h"
 #include "supervisor/start/member_id.h"
+#include "supervisor/start/privileges.h"
 
 static int check_no_etcd_files(const struct ms_config *config, bool is_etcd, struct ms_err *err)
 {
@@ -46,6 +48,36 @@ static int check_can_create(const struct ms_config *config, const char *dir, str
     return MS_OK;
 }
 
+/* A start creates no directory for a file, except for the data directory and its parents. */
+static int check_parent(const struct ms_config *config, const char *option, struct ms_bytes file,
+                        struct ms_err *err)
+{
+    char path[MS_CONFIG_PATH_BYTES];
+    const char *dir;
+
+    (void)snprintf(path, sizeof(path), "%.*s", (int)file.len_bytes, ms_bytes_chars(file));
+    dir = dirname(path);
+    if (dir[0] == '@' || strncmp(dir, config->node_dir, strlen(dir)) == 0 ||
+        access(dir, F_OK) == 0 || errno == EACCES) {
+        return MS_OK;
+    }
+    return ms_err_set(err, MS_EIO, errno, "option --%s: cannot use %s", option, dir);
+}
+
+static int check_surroundings(const struct ms_config *config, struct ms_err *err)
+{
+    if (config->storage == MS_STORAGE_MEMORY && access(config->memory_dir, F_OK) != 0) {
+        return ms_err_set(err, MS_EIO, errno, "option --memory-dir: cannot use %s",
+                          config->memory_dir);
+    }
+    for (struct ms_bytes rest = ms_bytes_of_text(config->log_file); rest.len_bytes > 0;) {
+        MS_TRY(check_parent(config, "log-file", ms_bytes_split(&rest, ','), err));
+    }
+    MS_TRY(check_parent(config, "audit-log", ms_bytes_of_text(config->audit_log), err));
+    MS_TRY(check_parent(config, "admin-socket", ms_bytes_of_text(config->admin_socket), err));
+    return config->user[0] != '\0' ? privileges_check_user(config->user, err) : MS_OK;
+}
+
 int rehearsal_run(struct ms_config *config, bool is_etcd, bool needs_data, struct ms_err *err)
 {
     int rc;
@@ -55,6 +87,7 @@ int rehearsal_run(struct ms_config *config, bool is_etcd, bool needs_data, struc
     MS_TRY(layout_check_no_other_data(config, err));
     MS_TRY(check_can_create(config, config->node_dir, err));
     MS_TRY(config->wal_dir[0] != '\0' ? check_can_create(config, config->wal_dir, err) : MS_OK);
+    MS_TRY(check_surroundings(config, err));
     MS_TRY(member_id_load(config, err));
     MS_TRY(wal_dir_check(config, err));
     rc = datadir_check(config, err);

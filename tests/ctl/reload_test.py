@@ -18,6 +18,10 @@ class Reload(Case):
         cases = {f"wal-dir = {data}/wal/below": "must not be below",
                  "wal-dir = node.ini/wal": "Not a directory",
                  "tls-cert = missing.pem\ntls-key = missing.key": "missing.pem",
+                 "audit-log = missing/audit": "missing",
+                 "log-file = stderr,missing/log": "missing",
+                 "admin-socket = missing/socket": "missing",
+                 "user = missing": "does not exist",
                  "cluster-key-file = missing.key": "missing.key"}
         if len(STORAGES) > 1:
             cases |= {"storage = rocksdb": "member replace", "raft-log = rocksdb": "member replace"}
