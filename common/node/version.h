@@ -13,7 +13,7 @@
 #include "common/base/err.h"
 
 /* The oldest release that this build accepts as a peer, and what to do about an older one. */
-#define MS_RELEASE_MIN        "0.4.0"
+#define MS_RELEASE_MIN        "0.5.0"
 #define MS_RELEASE_MIN_ADVICE "upgrade all members to " MS_RELEASE_MIN " first"
 
 /* The version at which every log begins. */
@@ -24,6 +24,8 @@
 #define MS_CLUSTER_VERSION_3 3u
 /* Released in 0.5.0. Adds tenants. */
 #define MS_CLUSTER_VERSION_4 4u
+/* Not released yet. The membership keeps the peer URLs that a member had before. */
+#define MS_CLUSTER_VERSION_5 5u
 
 /*
  * The lowest version at which this build serves, which MS_RELEASE_MIN must support. Entries of the
@@ -31,7 +33,7 @@
  */
 #define MS_CLUSTER_VERSION_MIN MS_CLUSTER_VERSION_3
 /* The latest of these versions. Read it only through ms_version_cluster_max(). */
-#define MS_CLUSTER_VERSION_MAX MS_CLUSTER_VERSION_4
+#define MS_CLUSTER_VERSION_MAX MS_CLUSTER_VERSION_5
 
 /* Returns the highest cluster version that this build supports. */
 uint32_t ms_version_cluster_max(void);

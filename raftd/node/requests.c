@@ -162,14 +162,8 @@ void raftd_requests_raise_version(struct raftd_requests *requests)
     uint8_t bytes[MS_COMMAND_HEADER_BYTES + sizeof(command.cluster_version)];
 
     command.cluster_version = cluster_version_run(requests->version, requests->env->now);
-    /*
-     * A follower that reaches no quorum may be rejecting a majority of older members, which the
-     * raise would stop. Disk space is not checked, because even reads wait for this entry.
-     */
-    if (command.cluster_version != 0 &&
-        (requests->env->basic.state == RAFT_STATE_LEADER ||
-         member_reports_reaches_quorum(requests->reports, requests->version->conf,
-                                       requests->env->now))) {
+    /* Disk space is not checked, because even reads wait for this entry. */
+    if (command.cluster_version != 0) {
         ms_command_encode(&command, bytes);
         (void)propose_copy(requests, bytes, sizeof(bytes));
     }

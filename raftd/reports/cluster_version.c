@@ -135,15 +135,14 @@ uint32_t cluster_version_run(struct cluster_version *version, struct ms_instant 
     if (version->leader == 0 || cluster_version_allowed(version) <= version->current) {
         return 0;
     }
-    if (basic->state == RAFT_STATE_LEADER) {
-        /* Until a leader has committed an entry in its term, its membership may be outdated. */
-        target = basic->term_committed ? MAX(allowed_by_all(version, now), version->minimum) : 0;
-    } else {
+    if (basic->state != RAFT_STATE_LEADER) {
         if (now.ns >= version->next_report_at.ns) {
             send_report(version, now);
         }
-        target = leader_is_new(version, now) ? 0 : version->minimum;
+        return 0;
     }
+    /* Until a leader has committed an entry in its term, its membership may be outdated. */
+    target = basic->term_committed ? MAX(allowed_by_all(version, now), version->minimum) : 0;
     if (target <= version->current || now.ns < version->next_proposal_at.ns) {
         return 0;
     }

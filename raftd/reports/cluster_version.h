@@ -12,8 +12,7 @@
  * Every log begins at version 1, because all initial members must write the same first entries,
  * whatever their release. The raise from there, or from an older store's version, to the minimum
  * needs no reports, because every accepted peer supports that version. A leader proposes it at
- * once. Release 0.4.0 waits for all members instead, so a follower proposes it if its leader does
- * not. A node proposes no other command until it has applied that raise.
+ * once. A node proposes no other command until it has applied that raise.
  *
  * Each node checks the commands from its own workers against the cluster version that it has
  * applied. The version never decreases, so a command that passed this check needs no second check
@@ -96,7 +95,7 @@ int cluster_version_handle_report(struct cluster_version *version, node_id from,
 /*
  * Does the periodic work of raising the cluster version. A follower reports its highest allowed
  * version to the leader when a report is due. Returns the version that the caller must propose now,
- * or 0 if there is none. A follower returns no version but the minimum.
+ * or 0 if there is none.
  */
 uint32_t cluster_version_run(struct cluster_version *version, struct ms_instant now);
 

@@ -18,7 +18,7 @@ class Tokens(ApiCase):
     def start(self, size, *options):
         self.nodes = self.start_cluster(size, f"--auth-token-ttl={TTL_S}s", *options)
         self.node = self.nodes[0]
-        self.wait_for_cluster_version(4, self.node.socket)  # Raising it takes a log entry.
+        self.wait_for_cluster_version(5, self.node.socket)  # Raising it takes a log entry.
         self.enable()
         self.log_in()
 

@@ -2,7 +2,7 @@
 import os
 import unittest
 
-from fixture import FAILED, NODE, ApiCase, free_ports, until
+from fixture import NODE, ApiCase, free_ports, until
 from mirror_fixture import MirrorCase
 
 PREVIOUS = os.environ["MS_PREVIOUS_BINARY"]
@@ -27,10 +27,10 @@ class MixedCluster(ApiCase):
         return node
 
     def check(self):
-        """Writes through each member. All must then be at version 3, and pass a comparison of their states."""
+        """Writes through each member. All must then be at version 4, and pass a comparison of their states."""
         for node in self.nodes:
             self.ctl("-e", node.url, "put", node.url, "value")
-        self.wait_for_cluster_version(3, *self.nodes)
+        self.wait_for_cluster_version(4, *self.nodes)
         for member in self.nodes:
             self.node = member
             self.assertEqual({key["key"] for key in self.json("-e", self.node.url, "list")},
@@ -39,7 +39,6 @@ class MixedCluster(ApiCase):
             until(lambda goal=goal: self.metric("metastore_state_checks_passed_total") >= goal, "a state check")
 
     def bootstrap(self, leader, follower, last):
-        """The previous release alone would stay at version 1 until the last member has started."""
         self.start(leader, 3)
         self.start(follower, 3, "--election-timeout=5000")
         until(lambda: self.local_status(self.nodes[1])["node"]["leader"] == 1, "the first member to lead")
@@ -60,47 +59,32 @@ class MixedCluster(ApiCase):
         self.check()
 
     def test_the_previous_release_joins(self):
-        self.join(NODE, PREVIOUS, "--max-cluster-version=3")
+        self.join(NODE, PREVIOUS, "--max-cluster-version=4")
 
     def test_this_build_joins(self):
         self.join(PREVIOUS, NODE)
 
-    def test_this_build_raises_a_cluster_that_was_held_back(self):
-        self.join(PREVIOUS, NODE, "--max-cluster-version=1")
-
-    def test_an_older_store_is_raised_and_can_be_rolled_back(self):
-        self.node = self.start(PREVIOUS, 1, "--max-cluster-version=1")
+    def test_a_held_store_can_be_rolled_back_also_after_a_restore(self):
+        self.node = self.start(PREVIOUS, 1)
         self.ctl("-e", self.node.url, "put", "/old", "1")
-        for program in NODE, PREVIOUS:
+        for program, options in (NODE, []), (PREVIOUS, []), (NODE, ["--force-new-cluster"]), (PREVIOUS, []):
             self.assertEqual(self.node.stop(), 0)
-            self.node.args = (program, *self.node.args[1:])
-            self.node = self.restart(self.node, "--max-cluster-version=3")
+            self.node.args = (program, *(word for word in self.node.args[1:] if word != "--force-new-cluster"))
+            self.node = self.restart(self.node, "--max-cluster-version=4", *options)
             self.ctl("-e", self.node.url, "put", "/new", "2")
-            self.assertEqual(self.status()["node"]["cluster_version"], 3)
+            self.wait_for_cluster_version(4, self.node)
+            self.assertEqual(self.status()["node"]["cluster_version"], 4)
             self.assertEqual(self.raw("-e", self.node.url, "get", "/old"), "1")
 
 
 class Standby(MirrorCase):
-    def hold_back(self, node, version):
-        """Replaces a node with an empty one of the previous release, which stays at a cluster version."""
-        self.kill(node)
-        node.args = (PREVIOUS, *node.args[1:])
-        node = self.restart(node, "--data-dir=previous", f"--max-cluster-version={version}")
-        self.ctl("-e", node.url, "list")
-        return node
-
-    def test_a_source_at_cluster_version_1_is_followed(self):
+    def test_a_source_of_the_previous_release_is_followed(self):
         self.start_pair()
-        self.source = self.hold_back(self.source, 1)
+        self.kill(self.source)
+        self.source.args = (PREVIOUS, *self.source.args[1:])
+        self.source = self.restart(self.source, "--data-dir=previous")
         self.follow()
         self.wait_for(self.at_source("put", "/k", "v"))
-
-    def test_a_target_below_cluster_version_3_is_rejected(self):
-        self.start_pair()
-        self.node = self.hold_back(self.node, 2)
-        self.once("--timeout=2", status=FAILED)
-        self.assertIn("cluster version 3", self.stderr)
-        self.ctl("put", "k", "v")
 
 
 if __name__ == "__main__":

@@ -9,7 +9,7 @@ import unittest
 from fixture import CTL, FAILED, NODE, Case, free_ports
 
 DATA = pathlib.Path(__file__).resolve().parent.parent / "data" / "version1"
-CURRENT_VERSION, LATER_VERSION = 4, 77
+CURRENT_VERSION, LATER_VERSION = 5, 77
 # The key, value, create revision and mod revision of each key in DATA, and whether it has a lease.
 KEYS = [("/a", "2", 2, 6, False), ("/b", "3", 7, 7, True), ("/c", "4", 7, 7, False), ("/ttl", "t", 4, 4, True)]
 ON_ROCKSDB = ("--storage=rocksdb", "--raft-log=rocksdb")

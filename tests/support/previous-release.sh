@@ -6,7 +6,7 @@
 # ROCKSDB=0 in the environment omits RocksDB.
 set -euo pipefail
 
-commit=a43cc4cf # release 0.4.0
+commit=fc56cec7 # release 0.5.0
 rocksdb=${ROCKSDB:-1}
 tree=$1/previous-release/$commit-rocksdb$rocksdb
 

@@ -330,7 +330,7 @@ Test(etcd_limits, max_txn_ops_sets_the_limit)
 {
     node_start(&node, "--max-txn-ops", "5000", "--storage", MS_ROCKSDB ? "rocksdb" : "memory",
                NULL);
-    await("/metrics", NULL, "\nmetastore_cluster_version 4");
+    await("/metrics", NULL, "\nmetastore_cluster_version 5");
     ASSERT_STATUS(call("/v3/kv/txn", txn_of("request_delete_range", 5000)), 200);
     ASSERT_STATUS(call("/v3/kv/txn", txn_of("request_put", 5000)), 200);
     ASSERT_STATUS(call("/v3/kv/txn", txn_of("request_range", 2000)), 200);

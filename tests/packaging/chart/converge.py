@@ -6,7 +6,7 @@ from harness import DIR, ENGINE, log, main, run, wait_for
 from kubelet import caches, programs, read_secret
 from release import NAME, State, delete_pods, destroy, members, startup, verify
 
-HOLD_VERSION = "--set=extraArgs={--max-cluster-version=3}"  # keeps a rollback possible
+HOLD_VERSION = "--set=extraArgs={--max-cluster-version=4}"  # keeps a rollback possible
 SETTINGS = f"--set=storage={ENGINE},resources.limits.memory=384Mi"
 NODES = [f"node{number}" for number in range(NODE_COUNT)]
 

@@ -170,8 +170,7 @@ static void shrink_by_file(struct step *step, unsigned kept, unsigned surplus, e
 {
     bool is_done;
 
-    /* Release 0.4.0 rejects all new nodes for two minutes after this command. */
-    if (task_one_in(&step->random, 4) && machine_old(kept | surplus) == 0) {
+    if (task_one_in(&step->random, 4)) {
         (void)actions_resize_by_command(kept);
     }
     FOR_EACH_HOST(host, surplus) {
@@ -407,11 +406,7 @@ static struct replacement prepare_replacement(int old_host, int new_host)
 bool membership_replace(struct step *step)
 {
     const bool may_lose = disk_files_may_lose(step->host);
-    /* Release 0.4.0 rejects the new list, and removes a successor that its own list lacks. */
-    const bool may_move =
-        config.membership != CONFIG_BY_FILE || machine_old(machine_hosts(ROLE_VOTER)) == 0;
-    const bool moves =
-        may_move && !(may_lose && task_one_in(&step->random, 3)) && actions_choose_spare(step);
+    const bool moves = !(may_lose && task_one_in(&step->random, 3)) && actions_choose_spare(step);
     struct replacement replacement;
 
     if (!moves && !may_lose) {
@@ -456,10 +451,6 @@ bool membership_readdress(struct step *step)
     /* If the others have a quorum, they need no restart to learn the new URLs. */
     const unsigned restarted = keeps_quorum ? step->hosts : voters;
 
-    /* Release 0.4.0 reads --initial-cluster only at the first start. */
-    if (!keeps_quorum && config.membership == CONFIG_BY_NAMES && machine_old(voters) != 0) {
-        return false;
-    }
     monitor_allow(restarted, step->kind->symptoms);
     disk_files_set_lost(keeps_quorum ? step->hosts : 0, true);
     FOR_EACH_HOST(host, step->hosts) {
@@ -513,7 +504,7 @@ bool membership_drain_and_replace(struct step *step)
     int drained;
 
     step_await_thaw();
-    if (count(others) != 2 || machine_old(voters) != 0 || !disk_files_may_lose(step->host)) {
+    if (count(others) != 2 || !disk_files_may_lose(step->host)) {
         return false;
     }
     /* The first listed node has rules of its own. */
@@ -547,8 +538,7 @@ void membership_stop_all(void)
 {
     const unsigned voters = machine_hosts(ROLE_VOTER);
 
-    /* In release 0.4.0, the second of three nodes waits for the first. */
-    if (config.membership != CONFIG_BY_FILE || machine_old(voters) != 0) {
+    if (config.membership != CONFIG_BY_FILE) {
         return;
     }
     monitor_allow(voters, SYMPTOM_ELECTION);

@@ -5,17 +5,14 @@
 #include "raftd/reports/codec.h"
 #include "tests/unit/raftd/node/cluster_fixture.h"
 
-#define ELECTION_TICKS 10
-
-/* Starts a member at version 1. With a minimum of 1, it raises the version as release 0.4.0 does.
- */
-static void start(struct cluster *cluster, node_id id, uint32_t minimum)
+/* Starts a member at version 1. */
+static void start(struct cluster *cluster, node_id id)
 {
     struct world *world = cluster_add_world(cluster, id);
 
     world->store.cluster_version = MS_CLUSTER_VERSION_1;
     cluster_start_node(cluster, id);
-    world->node->version.minimum = minimum;
+    world->node->version.minimum = MS_CLUSTER_VERSION_MIN;
     for (node_id peer = 1; peer <= CLUSTER_NODES_MAX; peer++) {
         world->network.activity[peer] =
             (struct peers_activity){.is_incoming_active = true, .is_outgoing_active = true};
@@ -45,70 +42,11 @@ Test(node_minimum_version, a_new_cluster_is_raised_although_a_member_is_down)
 {
     struct cluster *cluster = cluster_allocate(3);
 
-    start(cluster, 1, MS_CLUSTER_VERSION_MIN);
-    start(cluster, 2, MS_CLUSTER_VERSION_MIN);
+    start(cluster, 1);
+    start(cluster, 2);
     (void)cluster_await_leader(cluster);
     expect_raise_first(cluster, 1);
     expect_raise_first(cluster, 2);
-    cluster_destroy(cluster);
-}
-
-/* Returns a cluster at version 1 whose members up to `count` wait for the others to raise it. */
-static struct cluster *with_waiting_leader(size_t size, node_id count)
-{
-    struct cluster *cluster = cluster_allocate(size);
-
-    for (node_id id = 1; id <= count; id++) {
-        start(cluster, id, MS_CLUSTER_VERSION_1);
-    }
-    (void)cluster_await_leader(cluster);
-    cluster_tick(cluster, 3 * ELECTION_TICKS);
-    cr_assert_eq(version_of(cluster, 1), MS_CLUSTER_VERSION_1);
-    return cluster;
-}
-
-Test(node_minimum_version, a_follower_holds_its_requests_until_it_has_raised_the_version)
-{
-    struct cluster *cluster = with_waiting_leader(5, 3);
-    struct ms_ipc_message response;
-    uint64_t op;
-
-    start(cluster, 4, MS_CLUSTER_VERSION_MIN);
-    cluster_tick(cluster, ELECTION_TICKS / 2);
-    cr_assert_neq(cluster_status(cluster, 4).leader, 0);
-    op = cluster_propose(cluster, 4);
-    api_read(cluster->worlds[4], 0, 7);
-    cluster_tick(cluster, 2);
-    cr_assert_eq(cluster_count_op(cluster, 1, op), 0);
-    cr_assert_eq(cluster_status(cluster, 4).catch_up_index, READ_QUEUE_UNKNOWN);
-    while (api_next_response(cluster->worlds[4], 0, &response)) {
-        cr_assert_neq(response.type, MS_IPC_READ_READY);
-    }
-
-    cluster_tick(cluster, ELECTION_TICKS);
-    expect_raise_first(cluster, 1);
-    expect_raise_first(cluster, 4);
-    cr_assert_eq(cluster_count_op(cluster, 1, op), 1);
-    cr_assert_neq(cluster_status(cluster, 4).catch_up_index, READ_QUEUE_UNKNOWN);
-    cr_assert_eq(api_expect_read(cluster->worlds[4], 0, 7).reason, 0);
-    cluster_destroy(cluster);
-}
-
-Test(node_minimum_version, a_follower_that_reaches_no_quorum_does_not_raise_the_version)
-{
-    struct cluster *cluster = with_waiting_leader(5, 3);
-    const node_id leader = cluster_leader(cluster);
-
-    start(cluster, 4, MS_CLUSTER_VERSION_MIN);
-    cluster_isolate(cluster, 4, true);
-    cluster->blocked[4][leader] = false;
-    cluster->blocked[leader][4] = false;
-    cluster_tick(cluster, 5 * ELECTION_TICKS);
-    cr_assert_eq(cluster_status(cluster, 4).leader, leader);
-    cr_assert_eq(version_of(cluster, leader), MS_CLUSTER_VERSION_1);
-    cluster_isolate(cluster, 4, false);
-    cluster_tick(cluster, 2 * ELECTION_TICKS);
-    expect_raise_first(cluster, leader);
     cluster_destroy(cluster);
 }
 
@@ -140,13 +78,13 @@ Test(node_minimum_version, a_process_of_an_older_release_is_rejected_until_it_is
 
     (void)cluster_await_leader(cluster);
     cr_assert_eq(greet(cluster, 7, text), PEERS_ADMITTED);
-    report_release(cluster, "0.4.0");
+    report_release(cluster, "0.5.0");
     report_release(cluster, "0.10.0");
     cr_assert_eq(greet(cluster, 7, text), PEERS_ADMITTED);
-    report_release(cluster, "0.3.0");
+    report_release(cluster, "0.4.0");
     for (int attempt = 0; attempt < 2; attempt++) {
         cr_assert_eq(greet(cluster, 7, text), PEERS_REJECTED_VERSION);
-        cr_assert_not_null(strstr(text, "runs release 0.3.0; upgrade all members to 0.4.0 first"));
+        cr_assert_not_null(strstr(text, "runs release 0.4.0; upgrade all members to 0.5.0 first"));
     }
     cr_assert_eq(greet(cluster, 8, text), PEERS_ADMITTED);
     cluster_destroy(cluster);
@@ -161,7 +99,7 @@ Test(node_minimum_version, a_node_that_knows_no_members_rejects_an_older_release
     cr_assert_eq(greet(cluster, 7, text), PEERS_ADMITTED);
     member_reports_set_members(&cluster->worlds[1]->node->reports, &(struct ms_conf_state){},
                                ms_clock_now());
-    report_release(cluster, "0.3.0");
+    report_release(cluster, "0.4.0");
     cr_assert_eq(greet(cluster, 7, text), PEERS_REJECTED_VERSION);
     cluster_destroy(cluster);
 }

@@ -53,7 +53,7 @@ Test(peer_handshake, earlier_protocols_are_rejected_with_the_release_to_upgrade_
         cr_assert_eq(peer_handshake_codec_check_preamble(preambles[i], false), MS_EUNAVAILABLE);
         cr_assert_eq(peer_handshake_codec_check_preamble(preambles[i], true), MS_EUNAVAILABLE);
         peer_handshake_codec_describe_mismatch(preambles[i], text);
-        cr_assert_not_null(strstr(text, "upgrade all members to 0.4.0 first"), "%s", text);
+        cr_assert_not_null(strstr(text, "upgrade all members to 0.5.0 first"), "%s", text);
     }
 }
 
