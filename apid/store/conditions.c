@@ -88,6 +88,7 @@ uint32_t store_update_gate(struct store *store)
     const enum ms_outage detected = store->detected;
     const bool is_stalled = detected == MS_OUTAGE_HUNG || detected == MS_OUTAGE_NO_SPACE;
     const bool is_halted = store->halt != MS_OUTAGE_NONE;
+    const bool is_replaced = ms_status_page_superseded_at(page) != 0;
 
     /* If the status page cannot be read, the cache keeps the previous copy. */
     (void)ms_status_page_current(page, &store->status_cache);
@@ -96,7 +97,9 @@ uint32_t store_update_gate(struct store *store)
         bit_if(is_halted && !store->has_auth, GATE_USERS_LOST) |
         bit_if(is_halted, store->halt == MS_OUTAGE_CORRUPT ? GATE_QUARANTINED : GATE_REPAIRING) |
         bit_if(raft->removed != 0, GATE_REMOVED) |
-        bit_if(ms_status_get(&page->storaged.superseded_index) != 0, GATE_SUPERSEDED) |
+        bit_if(is_replaced || ms_status_get(&page->storaged.superseded_index) != 0,
+               GATE_SUPERSEDED) |
+        bit_if(is_replaced, GATE_REPLACED) |
         bit_if(ms_status_get(&page->storaged.seeding_index) != 0, GATE_SEEDING) |
         bit_if(is_stalled, GATE_STALLED) | bit_if(ms_outage_is_local(detected), GATE_LAGGING) |
         bit_if(detected == MS_OUTAGE_NO_SPACE && do_others_serve(page), GATE_LEFT_BEHIND) |
@@ -120,6 +123,7 @@ enum store_status store_status_of_gate(struct gate_decision decision)
     static const enum store_status specific[GATE_CONDITION_COUNT] = {
         [GATE_REMOVED] = STORE_REMOVED,
         [GATE_SUPERSEDED] = STORE_SUPERSEDED,
+        [GATE_REPLACED] = STORE_SUPERSEDED,
         [GATE_SEEDING] = STORE_SEEDING,
         [GATE_NO_LEADER] = STORE_NO_LEADER};
     const enum gate_condition reason = decision.rejects;

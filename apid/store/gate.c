@@ -19,6 +19,7 @@ static const struct {
     [GATE_QUARANTINED] = {.rejects = DATA | GATE_HEALTH, .diverts = true},
     [GATE_REMOVED] = {.rejects = DATA | GATE_ALARM | GATE_HEALTH, .diverts = true},
     [GATE_SUPERSEDED] = {.rejects = GATE_STREAM | GATE_RENEWAL | GATE_KEYS | GATE_HEALTH},
+    [GATE_REPLACED] = {.rejects = GATE_QUORUM},
     [GATE_SEEDING] = {.rejects = GATE_STREAM | GATE_RENEWAL | GATE_WHOLE},
     [GATE_STALLED] = {.rejects = GATE_STREAM | GATE_HEALTH},
     /* Clients take "no space" for the cluster's result. An etcd member would have stopped. */

@@ -35,6 +35,7 @@ enum gate_condition {
     GATE_QUARANTINED, /* the state is corrupt or has diverged */
     GATE_REMOVED,     /* the member has applied its own removal */
     GATE_SUPERSEDED,  /* another cluster has taken over */
+    GATE_REPLACED,    /* GATE_SUPERSEDED by a restore, so that there will be no leader again */
     GATE_SEEDING,     /* a standby whose copy of the keys is incomplete */
     GATE_STALLED,     /* a worker hangs, or the disk has no space for committed entries */
     GATE_LEFT_BEHIND, /* GATE_STALLED for lack of space, while a majority serves without it */

@@ -65,6 +65,13 @@ void ms_worker_joined(struct ms_worker *worker, uint64_t index)
     ms_channel_send_or_exit(ms_worker_fd(worker), MS_CONTROL_JOINED, &joined);
 }
 
+void ms_worker_superseded(struct ms_worker *worker)
+{
+    const struct ms_control_empty empty = {0};
+
+    ms_channel_send_or_exit(ms_worker_fd(worker), MS_CONTROL_SUPERSEDED, &empty);
+}
+
 void ms_worker_removed(struct ms_worker *worker)
 {
     const struct ms_control_empty empty = {0};

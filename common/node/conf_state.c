@@ -4,6 +4,7 @@
 #include "common/node/conf_state.h"
 
 #include <assert.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "common/base/decimal.h"
@@ -11,13 +12,14 @@
 
 #define FLAGS_ALL                                                                      \
     (MS_CONF_VOTER | MS_CONF_VOTER_OUTGOING | MS_CONF_LEARNER | MS_CONF_LEARNER_NEXT | \
-     MS_CONF_SOLE_MEMBER | MS_CONF_AUTO_PROMOTE)
+     MS_CONF_SOLE_MEMBER | MS_CONF_AUTO_PROMOTE | MS_CONF_MOVING)
 /*
  * Flags that say which optional fields an encoded member has. They share the flags field with enum
  * ms_conf_flag, and are cleared when the member is decoded.
  */
 #define FLAG_HAS_NAME      64u
 #define FLAG_HAS_PLACEMENT 128u
+#define FLAG_HAS_FORMER    512u
 
 /* The first byte of a name field that holds an added_index. A valid name cannot contain it. */
 #define ADDED_INDEX_MARK '\1'
@@ -31,6 +33,15 @@ bool ms_conf_state_has_other_voter(const struct ms_conf_state *conf, node_id sel
         }
     }
     return false;
+}
+
+void ms_conf_member_known_urls(const struct ms_conf_member *member,
+                               char dst[static MS_PEER_URL_BYTES])
+{
+    const char *urls =
+        (member->flags & MS_CONF_MOVING) != 0 ? member->former_urls : member->peer_url;
+
+    (void)snprintf(dst, MS_PEER_URL_BYTES, "%.*s", (int)strcspn(urls, " "), urls);
 }
 
 static bool parse_name(const char *field, struct ms_conf_member *out)
@@ -61,8 +72,9 @@ static void wire_member(struct ms_wire *wire, struct ms_conf_member *member)
 {
     bool has_name = member->name[0] != '\0' || member->added_index != 0;
     bool has_placement = member->placement.is_set != 0;
-    uint32_t flags =
-        member->flags | (has_name ? FLAG_HAS_NAME : 0) | (has_placement ? FLAG_HAS_PLACEMENT : 0);
+    bool has_former = member->former_urls[0] != '\0';
+    uint32_t flags = member->flags | (has_name ? FLAG_HAS_NAME : 0) |
+                     (has_placement ? FLAG_HAS_PLACEMENT : 0) | (has_former ? FLAG_HAS_FORMER : 0);
     size_t url_bytes;
     size_t client_urls_bytes;
 
@@ -72,7 +84,8 @@ static void wire_member(struct ms_wire *wire, struct ms_conf_member *member)
     if (wire->is_reader) {
         has_name = (flags & FLAG_HAS_NAME) != 0;
         has_placement = (flags & FLAG_HAS_PLACEMENT) != 0;
-        member->flags = flags & ~(FLAG_HAS_NAME | FLAG_HAS_PLACEMENT);
+        has_former = (flags & FLAG_HAS_FORMER) != 0;
+        member->flags = flags & ~(FLAG_HAS_NAME | FLAG_HAS_PLACEMENT | FLAG_HAS_FORMER);
     }
     ms_wire_require(wire, member->flags != 0 && (member->flags & ~(uint32_t)FLAGS_ALL) == 0);
     url_bytes = ms_wire_text_length(wire, member->peer_url, MS_PEER_URL_BYTES, 2);
@@ -84,6 +97,11 @@ static void wire_member(struct ms_wire *wire, struct ms_conf_member *member)
     }
     if (has_placement) {
         ms_placement_wire(wire, &member->placement);
+    }
+    if (has_former) {
+        ms_wire_text(wire, member->former_urls, MS_PEER_URL_BYTES,
+                     ms_wire_text_length(wire, member->former_urls, MS_PEER_URL_BYTES, 2));
+        ms_wire_require(wire, member->former_urls[0] != '\0');
     }
 }
 
@@ -124,7 +142,7 @@ int ms_conf_state_decode(const uint8_t *data, size_t len_bytes, struct ms_conf_s
     struct ms_wire wire = ms_wire_reader(data, len_bytes);
 
     wire_conf_state(&wire, &conf);
-    if (!ms_wire_is_complete(&wire)) {
+    if (!ms_wire_is_complete(&wire) || len_bytes > MS_CONF_STATE_BYTES_MAX) {
         return MS_ECORRUPT;
     }
     *out = conf;

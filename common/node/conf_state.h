@@ -16,6 +16,7 @@
 #include "common/node/placement.h"
 
 #define MS_CONF_STATE_FORMAT 2
+/* Stored formats depend on this size, so former_urls get only what the other fields leave. */
 #define MS_CONF_STATE_BYTES_MAX                                                    \
     (24 + MS_STATUS_MEMBERS_MAX * (24 + MS_PEER_URL_BYTES + MS_CLIENT_URLS_BYTES + \
                                    MS_MEMBER_NAME_BYTES + MS_PLACEMENT_BYTES_MAX))
@@ -27,6 +28,7 @@ enum ms_conf_flag {
     MS_CONF_LEARNER_NEXT = 8,
     MS_CONF_SOLE_MEMBER = 16,  /* this member is the only member that the cluster has ever had */
     MS_CONF_AUTO_PROMOTE = 32, /* a learner that is promoted automatically once it has caught up */
+    MS_CONF_MOVING = 256,      /* it has not responded at peer_url yet; needs cluster version 5 */
 };
 
 struct ms_conf_member {
@@ -39,6 +41,11 @@ struct ms_conf_member {
     raft_index added_index;
     uint32_t flags;
     char peer_url[MS_PEER_URL_BYTES]; /* one URL, or several that are separated by commas */
+    /*
+     * The earlier values of peer_url that fit, newest first and separated by spaces. The first one
+     * is valid while the member has MS_CONF_MOVING. Needs cluster version 5.
+     */
+    char former_urls[MS_PEER_URL_BYTES];
     /* the member's client URLs, separated by commas; empty until the member reports them */
     char client_urls[MS_CLIENT_URLS_BYTES];
     char name[MS_MEMBER_NAME_BYTES]; /* empty until the member reports a name */
@@ -60,6 +67,13 @@ static inline uint32_t ms_conf_state_cluster_tag(uint64_t cluster_id)
 
 /* Returns true if a member other than `self` votes, in either half of a joint configuration. */
 bool ms_conf_state_has_other_voter(const struct ms_conf_state *conf, node_id self);
+
+/*
+ * Copies the peer URLs at which a member is known to be: its previous ones while it is moving, and
+ * otherwise its current ones.
+ */
+void ms_conf_member_known_urls(const struct ms_conf_member *member,
+                               char dst[static MS_PEER_URL_BYTES]);
 
 /* Returns the number of bytes that ms_conf_state_encode() writes for conf. */
 size_t ms_conf_state_encoded_bytes(const struct ms_conf_state *conf);

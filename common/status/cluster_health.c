@@ -1,5 +1,6 @@
 #include "common/status/cluster_health.h"
 
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -317,6 +318,12 @@ static void assess_current(const struct ms_node_status *node, struct ms_cluster_
     }
     if (node->outage == MS_OUTAGE_SUPERSEDED || node->outage == MS_OUTAGE_OTHER_CLUSTER) {
         add_reason(out, MS_CLUSTER_UNAVAILABLE, "%s", ms_outage_text(node->outage));
+    }
+    if (raft->old_cluster_id != 0) {
+        add_reason(out, MS_CLUSTER_DEGRADED,
+                   "nodes of cluster %016" PRIx64
+                   ", which this one has replaced, are running and must be stopped",
+                   raft->old_cluster_id);
     }
     if (node->has_corrupt_alarm) {
         add_reason(out, MS_CLUSTER_UNAVAILABLE, "the CORRUPT alarm is active and blocks writes");

@@ -44,6 +44,8 @@ enum ms_metric_type {
       "Always 1. The label is the cluster version that this node reports to etcd's tools.")                                      \
     X(CLUSTER_VERSION, RAFTD, GAUGE, "metastore_cluster_version", "",                                                            \
       "Cluster version that this node has applied.")                                                                             \
+    X(OLD_CLUSTER, RAFTD, GAUGE, "metastore_old_cluster_running", "",                                                            \
+      "1 while nodes of a cluster that this one has replaced keep connecting to this member.")                                   \
     X(CLUSTER_VERSION_MAX, RAFTD, GAUGE, "metastore_cluster_version_max", "",                                                    \
       "Highest cluster version that this node's build and --max-cluster-version allow.")                                         \
     X(CLUSTER_VOTERS, APID, SAMPLED, "metastore_cluster_voters", "",                                                             \

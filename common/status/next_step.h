@@ -28,10 +28,12 @@
     X(NO_VOTER, 16, "none of the listed peer URLs belongs to a voter of the cluster")                                       \
     X(NEEDED, 17, "is not removed while the quorum needs it; start or repair the other voters")                             \
     X(UNFIT, 18, "is not promoted while it cannot store or apply writes; check its disk and log")                           \
+    X(SETTLING, 19, "is removed once the other voters have been healthy for a few seconds")                                 \
     X(STOP_LIST, 30,                                                                                                        \
       "waits to stop until another voter works or a shorter list arrives" MS_WAIT_WHY)                                      \
     X(STOP_QUORUM, 31, "waits to stop until another voter works" MS_WAIT_WHY)                                               \
-    X(STOP_CATCH_UP, 32, "waits to stop until another member has caught up" MS_WAIT_WHY)                                    \
+    X(STOP_CATCH_UP, 32,                                                                                                    \
+      "waits to stop until another member has caught up and stays healthy" MS_WAIT_WHY)                                     \
     X(STOP_NOW, 33, "is about to stop, because no other member can take its place in the quorum")                           \
     X(LEARNERS, 40, "the cluster has as many learners as the leader's --max-learners allows")                               \
     X(FULL, 41, "the cluster has the maximum number of members")                                                            \

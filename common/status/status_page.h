@@ -101,6 +101,8 @@ struct ms_raft_status {
      * time on CLOCK_BOOTTIME at which the members' health data expires, unless raftd refreshes it
      */
     uint64_t health_expires_ns;
+    /* the ID of a cluster that this one has replaced, while its nodes keep connecting; or 0 */
+    uint64_t old_cluster_id;
     uint32_t cluster_version; /* the cluster version that this node has applied */
     /* the highest cluster version that this build and its options allow */
     uint32_t max_cluster_version;
@@ -212,6 +214,7 @@ struct ms_supervisor_status {
     struct ms_status_value wants_to_stop;      /* 1 once the node waits for raftd's may_stop */
     struct ms_status_value awaits_auth;        /* 1 while clients on other machines must wait */
     struct ms_status_value requires_auth;      /* 1 if the node was told to wait for a password */
+    struct ms_status_value superseded_at;      /* the stored copy of raftd's value */
 };
 
 struct ms_raftd_status {
@@ -233,6 +236,8 @@ struct ms_raftd_status {
     /* the part of a request's duration that the distance between the zones explains */
     struct ms_status_value travel_ms;
     struct ms_status_value may_stop; /* see raftd/node/departures.h */
+    /* the member at whose URL this cluster's successor runs, or 0; see raftd/node/succession.h */
+    struct ms_status_value superseded_at;
 };
 
 /* Number of entries in ms_history_status.spare. */
@@ -352,6 +357,14 @@ struct ms_status_page {
     alignas(MS_ROLE_PART_BYTES) struct ms_storaged_status storaged;
     alignas(MS_ROLE_PART_BYTES) struct ms_apid_status apids[MS_API_WORKERS_MAX];
 };
+
+/* Returns the member at whose URL this cluster's successor runs, or 0 if it has none. */
+static inline node_id ms_status_page_superseded_at(const struct ms_status_page *page)
+{
+    const node_id stored = ms_status_get(&page->supervisor.superseded_at);
+
+    return stored != 0 ? stored : ms_status_get(&page->raftd.superseded_at);
+}
 
 /* Creates and maps an empty status page. See ms_role_page_create(). */
 int ms_status_page_create(enum ms_role writer, int *out_fds, struct ms_status_page **out,

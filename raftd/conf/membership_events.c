@@ -54,6 +54,8 @@ void membership_events_record(const struct membership *before, const struct memb
             record(member, after->index, "demoted", "was demoted to a learner");
         } else if (strcmp(old->peer_url, member->peer_url) != 0) {
             record(member, after->index, "updated", "was updated");
+        } else if ((old->flags & ~member->flags & MS_CONF_MOVING) != 0) {
+            record(member, after->index, "moved", "has responded at its new address");
         } else if (!ms_placement_equal(&old->placement, &member->placement)) {
             record_placement(member, after->index);
         }

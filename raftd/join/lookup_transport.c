@@ -41,6 +41,7 @@ int lookup_transport_init(struct lookup_transport *transport, const struct ms_co
                                           .self = config->id,
                                           .uses_tls = ms_config_peers_use_tls(config),
                                           .allows_plaintext = config->peer_allow_plaintext != 0,
+                                          .is_quiet = transport->is_quiet,
                                           .heartbeat_ms = (uint32_t)config->heartbeat_interval_ms,
                                           .events = &transport->events};
     int rc = uv_loop_init(&transport->loop);

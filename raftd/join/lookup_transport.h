@@ -16,6 +16,7 @@ struct lookup_transport {
     uv_loop_t loop;
     uv_timer_t timer; /* A timer that the caller may use. timer.data is set to peers_events.ctx. */
     uint64_t timeout_ms; /* See lookup_transport_set_deadline(). */
+    bool is_quiet;       /* As in struct peers_options. Set it before lookup_transport_init(). */
     struct peers *peers;
     struct peers_events events;
     /*

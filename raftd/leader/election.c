@@ -30,6 +30,17 @@ static void schedule_early_campaign(struct election *election, uint64_t delay_ms
     election->early_due = true;
 }
 
+void election_ask_peers_first(struct election *election, struct ms_instant now)
+{
+    election->asks_until = ms_clock_add_ms(now, election->config->election_timeout_ms);
+}
+
+static bool is_asking_peers(const struct election *election, struct ms_instant now)
+{
+    return now.ns < election->asks_until.ns && election->basic->lead == 0 &&
+           !admission_has_tried_all(election->admission);
+}
+
 void election_start(struct election *election, enum election_history history, struct ms_instant now)
 {
     const struct ms_config *config = election->config;
@@ -172,7 +183,7 @@ bool election_should_campaign(struct election *election, const struct entry_stor
                        now.ns < election->early_until.ns && basic->state != RAFT_STATE_CANDIDATE;
 
     if (!(alone || early) || !basic->is_voter || basic->lead != 0 ||
-        now.ns < election->can_vote_at.ns ||
+        now.ns < election->can_vote_at.ns || is_asking_peers(election, now) ||
         admission_elections_disabled(election->admission, now) ||
         entry_store_has_conf_change(store, basic->applied, basic->commit)) {
         return false;
@@ -189,7 +200,7 @@ void election_give_guarantee(struct election *election, struct ms_instant until)
 bool election_may_vote(const struct election *election, const struct raft_message *message,
                        bool is_writing, struct ms_instant now)
 {
-    if (admission_elections_disabled(election->admission, now)) {
+    if (admission_elections_disabled(election->admission, now) || is_asking_peers(election, now)) {
         return false;
     }
     /*

@@ -47,6 +47,7 @@ struct election {
      * this node's promise not to vote before then.
      */
     struct ms_instant can_vote_at;
+    struct ms_instant asks_until; /* See election_ask_peers_first(). */
 };
 
 /* What is known about the Raft role that this node had before the current raftd process started. */
@@ -66,6 +67,12 @@ enum election_history {
  */
 void election_start(struct election *election, enum election_history history,
                     struct ms_instant now);
+
+/*
+ * Keeps a node that has just started from voting and campaigning until it has tried all its peers,
+ * but at most for an election timeout. One of them may have replaced this cluster meanwhile.
+ */
+void election_ask_peers_first(struct election *election, struct ms_instant now);
 
 /*
  * Records the Raft core's current leader and term. Returns true if the leader or the term has

@@ -155,6 +155,21 @@ static bool in_removal_grace_period(struct admission *admission, node_id id, str
     return false;
 }
 
+bool admission_end_grace_periods(struct admission *admission, struct ms_instant now)
+{
+    bool has_ended = false;
+
+    for (size_t i = 0; i < ADMISSION_DEPARTED_MAX; i++) {
+        struct admission_departed *departed = &admission->departed[i];
+
+        if (departed->id != 0 && !in_removal_grace_period(admission, departed->id, now)) {
+            departed->id = 0;
+            has_ended = true;
+        }
+    }
+    return has_ended;
+}
+
 /*
  * Validates a peer that this node does not know as a member.
  *

@@ -125,7 +125,12 @@ static struct member_step take_step(struct run *run)
     run->newcomer.auto_promote = true;
     switch (step.kind) {
     case MEMBER_STEP_WAIT:
+        break;
+    case MEMBER_STEP_TEST:
+        member_leader_test_voters(run->leader);
+        break;
     case MEMBER_STEP_RELEASE:
+        run->leader->test = (struct member_round){0};
         break;
     case MEMBER_STEP_RESERVE:
         propose(run, RAFT_ADD_LEARNER, ms_node_id_generate(), &run->newcomer, "reserving a member");
@@ -160,11 +165,13 @@ void member_converge(struct member_leader *leader)
 
     if (leader->status.basic.state != RAFT_STATE_LEADER) {
         leader->record_count = 0;
+        leader->test = (struct member_round){0};
         return;
     }
     begin(&run, leader, leader->options->config->declared);
-    facts->is_busy = facts->is_busy || member_leader_register(leader, facts->self) ||
-                     member_leader_register(leader, facts->present & ~facts->self);
+    facts->is_busy =
+        facts->is_busy || member_leader_register(leader, facts->self) ||
+        member_leader_register(leader, (facts->present | facts->moving) & ~facts->self);
     step = take_step(&run);
     calls->planned(calls->ctx, wait_of(&run, step),
                    step.kind == MEMBER_STEP_RELEASE ? id_of(&run, step.member) : 0);

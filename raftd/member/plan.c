@@ -71,6 +71,33 @@ bool member_plan_keeps_quorum(const struct member_facts *facts, member_set voter
            keeps(facts, voters, leaving, facts->working);
 }
 
+enum member_proof member_plan_proof(const struct member_facts *facts, member_set voters,
+                                    member_set leaving)
+{
+    const member_set lost = facts->voters & (leaving | ~voters);
+    const member_set settled = facts->working & facts->settled & ~leaving;
+
+    /* A change that neither takes a useful voter away nor adds one cannot cost the quorum. */
+    if (((lost & (facts->working | facts->recovering)) == 0 && (voters & ~facts->voters) == 0) ||
+        member_plan_leaders(facts, facts->voters, facts->working) == 0) {
+        return MEMBER_PROOF_GIVEN;
+    }
+    if (member_plan_leaders(facts, voters, settled) == 0) {
+        return MEMBER_PROOF_UNSETTLED;
+    }
+    return member_plan_leaders(facts, voters, settled & facts->proven) != 0 ? MEMBER_PROOF_GIVEN
+                                                                            : MEMBER_PROOF_UNTESTED;
+}
+
+/* Returns `step` once it has its proof, and until then what leads to the proof. */
+static struct member_step once_proven(enum member_proof proof, struct member_step step,
+                                      enum ms_wait unsettled)
+{
+    return proof == MEMBER_PROOF_GIVEN      ? step
+           : proof == MEMBER_PROOF_UNTESTED ? take(MEMBER_STEP_TEST, 0)
+                                            : wait_for(unsettled, step.member);
+}
+
 member_set member_plan_best(const struct member_facts *facts, member_set candidates)
 {
     member_set best = first_of(candidates);
@@ -91,7 +118,8 @@ static struct member_step remove_one(const struct member_facts *facts, member_se
     for (size_t i = 0; i < sizeof(order) / sizeof(order[0]); i++) {
         FOR_EACH_MEMBER(member, members & order[i]) {
             if (member_plan_keeps_quorum(facts, facts->voters & ~member, 0)) {
-                return take(MEMBER_STEP_REMOVE, member);
+                return once_proven(member_plan_proof(facts, facts->voters & ~member, 0),
+                                   take(MEMBER_STEP_REMOVE, member), MS_WAIT_SETTLING);
             }
         }
     }
@@ -251,9 +279,12 @@ static struct member_step release(const struct member_facts *facts,
 
     for (size_t i = 0; i < sizeof(order) / sizeof(order[0]); i++) {
         FOR_EACH_MEMBER(member, waiting & order[i]) {
-            if (member_plan_keeps_quorum(facts, facts->voters, member) ||
-                (member == facts->voters && staying == 0)) {
+            if (member == facts->voters && staying == 0) {
                 return take(MEMBER_STEP_RELEASE, member);
+            }
+            if (member_plan_keeps_quorum(facts, facts->voters, member)) {
+                return once_proven(member_plan_proof(facts, facts->voters, member),
+                                   take(MEMBER_STEP_RELEASE, member), MS_WAIT_STOP_CATCH_UP);
             }
         }
     }

@@ -37,12 +37,16 @@ struct member_facts {
     member_set voters;
     member_set joining;    /* Learners that are promoted automatically. */
     member_set started;    /* Their data ID is recorded. */
+    member_set moving;     /* They have not responded at their new peer URL yet. */
     member_set displaced;  /* A successor has their peer URL. */
     member_set present;    /* In contact with the leader, and not released. */
     member_set working;    /* Present, and able to store and apply entries. */
     member_set recovering; /* Present, and expected to work once they have caught up. */
     member_set caught_up;  /* Learners that have passed a catch-up round (Raft thesis 4.2.1). */
     member_set steady;     /* They have been absent, or working, for a while. */
+    member_set settled;    /* Able to store and apply entries, without a break, for some seconds. */
+    member_set returned;   /* They were settled, then failed, and have not settled again. */
+    member_set proven;     /* They have stored the entry that was proposed to test them just now. */
     member_set gone;       /* Absent for so long that nothing waits for them. */
     member_set stopping;   /* They want to stop (raftd/node/departures.h). */
     member_set released;   /* Those among them that may do so. */
@@ -90,6 +94,7 @@ enum member_step_kind {
     MEMBER_STEP_REMOVE,
     MEMBER_STEP_TRANSFER, /* Make `member` the leader. */
     MEMBER_STEP_RELEASE,  /* Let `member` stop. */
+    MEMBER_STEP_TEST,     /* Propose an entry, to find out who can store it. */
 };
 
 struct member_step {
@@ -113,6 +118,20 @@ member_set member_plan_leaders(const struct member_facts *facts, member_set vote
  */
 bool member_plan_keeps_quorum(const struct member_facts *facts, member_set voters,
                               member_set leaving);
+
+enum member_proof {
+    MEMBER_PROOF_GIVEN,
+    MEMBER_PROOF_UNTESTED,  /* The quorum relies on a voter that is not proven. */
+    MEMBER_PROOF_UNSETTLED, /* It relies on one that is not even settled. */
+};
+
+/*
+ * Returns whether a change that passes member_plan_keeps_quorum() relies only on voters that have
+ * shown that they work. Their reports are no proof: a member in a crash loop is healthy between two
+ * crashes, and one whose disk has just failed has not noticed yet.
+ */
+enum member_proof member_plan_proof(const struct member_facts *facts, member_set voters,
+                                    member_set leaving);
 
 /* Returns why a learner is not fit to vote, or MS_WAIT_NONE. */
 enum ms_wait member_plan_check_learner(const struct member_facts *facts, member_set learner);

@@ -7,9 +7,61 @@
 #include "common/base/clock.h"
 
 /* The problems that keep a member from working, and those that end when it has caught up. */
-#define PROBLEMS_UNFIT (MS_PROBLEMS_CANNOT_STORE | MS_PROBLEM_QUARANTINED)
+#define PROBLEMS_UNFIT (MS_PROBLEMS_CANNOT_STORE | MS_PROBLEM_QUARANTINED | MS_PROBLEM_FORKED)
 #define PROBLEMS_BEHIND \
     (MS_PROBLEM_NO_LEADER | MS_PROBLEM_LAGGING | MS_PROBLEM_CATCHING_UP | MS_PROBLEM_LOG_CORRUPT)
+
+/* A peer is settled after this many election timeouts, but at most after etcd's five seconds. */
+#define SETTLE_TIMEOUTS 4u
+#define SETTLE_MS_MAX   5000u
+
+/* ---- settled peers ---- */
+
+static struct peer_fitness fitness_of(const struct raftd_changes *changes, node_id id)
+{
+    for (size_t i = 0; i < MS_STATUS_MEMBERS_MAX && changes->fitness[i].id != 0; i++) {
+        if (changes->fitness[i].id == id) {
+            return changes->fitness[i];
+        }
+    }
+    return (struct peer_fitness){.id = id};
+}
+
+static bool is_settled(const struct raftd_changes *changes, struct peer_fitness fitness)
+{
+    return fitness.since.ns != 0 &&
+           ms_clock_elapsed_ms(fitness.since, changes->env->now) >=
+               MIN(SETTLE_TIMEOUTS * changes->env->config.election_timeout_ms, SETTLE_MS_MAX);
+}
+
+void raftd_changes_tick(struct raftd_changes *changes)
+{
+    const struct ms_conf_state *conf = &changes->membership->conf;
+    struct peer_fitness next[MS_STATUS_MEMBERS_MAX] = {};
+
+    for (uint32_t i = 0; i < conf->member_count; i++) {
+        const struct ms_member_report *report =
+            member_reports_of(changes->reports, conf->members[i].id, changes->env->now);
+
+        next[i] = fitness_of(changes, conf->members[i].id);
+        if (report == NULL || (report->problems & PROBLEMS_UNFIT) != 0) {
+            next[i].since.ns = 0;
+        } else if (next[i].since.ns == 0) {
+            next[i].since = changes->env->now;
+        }
+        next[i].was_settled |= is_settled(changes, next[i]);
+    }
+    memcpy(changes->fitness, next, sizeof(next));
+}
+
+void raftd_changes_peer_lost(struct raftd_changes *changes, node_id peer)
+{
+    for (size_t i = 0; i < MS_STATUS_MEMBERS_MAX; i++) {
+        if (changes->fitness[i].id == peer) {
+            changes->fitness[i].since.ns = 0;
+        }
+    }
+}
 
 /* ---- callbacks for the member service ---- */
 
@@ -53,8 +105,14 @@ static void observe(void *ctx, const struct raft_status *status, struct member_f
         const struct raft_progress_status *progress = membership_progress(status, id);
         const struct ms_member_report *report = member_reports_of(changes->reports, id, now);
         const uint32_t problems = report != NULL ? report->problems : MS_PROBLEM_CATCHING_UP;
+        const struct peer_fitness fitness = fitness_of(changes, id);
         const member_set member = member_at(i);
 
+        if (is_settled(changes, fitness)) {
+            facts->settled |= member;
+        } else if (fitness.was_settled) {
+            facts->returned |= member;
+        }
         facts->stopping |= departures_is_stopping(changes->departures, id) ? member : 0;
         facts->released |= departures_is_released(changes->departures, id) ? member : 0;
         if (progress == NULL || (member & facts->released) != 0 ||
@@ -104,6 +162,13 @@ static void advertised(void *ctx, node_id id, struct member_context *out)
     (void)snprintf(out->client_urls, sizeof(out->client_urls), "%s",
                    address_book_client_urls(changes->addresses, id));
     (void)snprintf(out->name, sizeof(out->name), "%s", address_book_name(changes->addresses, id));
+}
+
+static bool responds_at(void *ctx, node_id id, const char *urls)
+{
+    const struct raftd_changes *changes = ctx;
+
+    return address_book_responds_at(changes->addresses, id, urls);
 }
 
 /* Returns true if the change removes this node or demotes it to a learner. */
@@ -187,12 +252,14 @@ int raftd_changes_create_service(struct raftd_changes *changes)
 {
     const struct member_service_options options = {.config = &changes->env->config,
                                                    .conf = &changes->membership->conf,
+                                                   .cluster_version = &changes->version->current,
                                                    .incarnation_id =
                                                        changes->env->options.incarnation_id,
                                                    .calls = {.status = core_status,
                                                              .observe = observe,
                                                              .planned = planned,
                                                              .advertised = advertised,
+                                                             .responds_at = responds_at,
                                                              .propose = propose_change,
                                                              .transfer = transfer_leader,
                                                              .propose_empty = propose_empty,

@@ -190,6 +190,7 @@ static void handle_tick(struct raftd_node *node)
     publish_progress(node);
     entry_store_evict(&node->storage.store, member_reports_all_applied(&node->reports));
     raftd_publisher_sample_health(&node->publisher);
+    raftd_changes_tick(&node->changes);
     leader_priorities_tick(&node->priorities, node->env.raft, node->env.now);
     read_queue_retry_after(&node->requests.reads, node->env.now,
                            node->env.config.election_timeout_ms);
@@ -230,6 +231,7 @@ int raftd_node_tick(struct raftd_node *node, struct ms_instant now, struct ms_er
         handle_tick(node);
         raftd_members_check_url(&node->members);
         raftd_members_update_contacts(&node->members);
+        succession_tick(&node->succession);
         address_book_send_gossip(&node->addresses, now);
     }
     return raftd_failure_status(&node->env, err);

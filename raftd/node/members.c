@@ -176,12 +176,16 @@ void raftd_members_update_contacts(struct raftd_members *members)
         members->has_new_contacts = false;
         address_book_update(members->addresses, members->membership.index, members->status_writer);
     }
+    if (admission_end_grace_periods(members->admission, members->env->now)) {
+        members->env->options.network.revalidate(members->env->options.network.peers);
+    }
 }
 
 bool raftd_members_has_applied_removal(const struct raftd_members *members)
 {
     return members->removed_at.ns != 0 &&
-           members->storage->apply.applied >= members->membership.index;
+           (members->storage->apply.applied >= members->membership.index ||
+            members->admission->member_status == ADMISSION_REMOVED);
 }
 
 void raftd_members_check_removal(struct raftd_members *members)
@@ -226,8 +230,10 @@ void raftd_members_check_status(struct raftd_members *members)
         member_service_removed(members->service);
         if (!members->removal_reported) {
             members->removal_reported = true;
+            members->removed_at = members->env->now;
+            raftd_requests_send_lost(members->requests);
             ms_log_plain(MS_LOG_INFO,
-                         "this node was removed from the cluster while it was offline");
+                         "this node was removed from the cluster, as another member reports");
             members->env->options.on_removed(members->env->options.ctx);
         }
         break;

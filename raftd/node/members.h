@@ -71,7 +71,10 @@ enum peers_rejection raftd_members_check_hello(struct raftd_members *members,
 void raftd_members_rejected(struct raftd_members *members, const struct peers_hello *peer_hello,
                             enum peers_rejection reason, const char *text);
 
-/* Updates the members to dial if a rejection has revealed a new one. Called on every tick. */
+/*
+ * Updates the members to dial if a rejection has revealed a new one, and disconnects removed ones.
+ * Called on every tick.
+ */
 void raftd_members_update_contacts(struct raftd_members *members);
 
 /* Stops the node if peers report that it was removed or that its data directory was replaced. */
@@ -84,8 +87,8 @@ void raftd_members_check_status(struct raftd_members *members);
 void raftd_members_check_url(struct raftd_members *members);
 
 /*
- * Returns true if this node was removed and the state machine has applied all entries up to the
- * removal.
+ * Returns true if this node was removed, and will apply nothing more: the state machine has reached
+ * the removal, or the other members have stopped sending entries.
  */
 bool raftd_members_has_applied_removal(const struct raftd_members *members);
 

@@ -158,12 +158,17 @@ static void init_queues(struct raftd_node *node)
                           node->env.options.commit_delay_ms);
     node->departures = (struct departures){
         .env = &node->env, .conf = &node->members.membership.conf, .reports = &node->reports};
+    node->succession = (struct succession){.env = &node->env,
+                                           .storage = &node->storage,
+                                           .admission = &node->admission,
+                                           .lease = &node->lease};
     node->changes = (struct raftd_changes){.env = &node->env,
                                            .membership = &node->members.membership,
                                            .admission = &node->admission,
                                            .election = &node->election,
                                            .policy = &node->priorities.policy,
                                            .departures = &node->departures,
+                                           .version = &node->version,
                                            .health = &node->health,
                                            .reports = &node->reports,
                                            .addresses = &node->addresses,
@@ -197,6 +202,7 @@ static void init_handlers(struct raftd_node *node)
                                            .lease = &node->lease};
     membership_init(&node->members.membership);
     node->publisher = (struct raftd_publisher){.env = &node->env,
+                                               .succession = &node->succession,
                                                .storage = &node->storage,
                                                .requests = &node->requests,
                                                .members = &node->members,
@@ -248,6 +254,7 @@ static int create_parts(struct raftd_node *node, const struct raftd_node_options
                         struct ms_err *err)
 {
     MS_TRY(admission_init(&node->admission, options->config, options->data_id, options->now, err));
+    succession_resume(&node->succession);
     if (raftd_changes_create_service(&node->changes) != MS_OK ||
         raftd_snapshots_create_exchange(&node->snapshots) != MS_OK) {
         return ms_err_set(err, MS_ENOMEM, 0, "cannot allocate the Raft node");

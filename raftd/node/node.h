@@ -65,6 +65,8 @@ struct raftd_node_options {
     void (*on_joined)(void *ctx, raft_index index);
     /* Called once, when this node has been removed from the cluster and can exit. */
     void (*on_removed)(void *ctx);
+    /* Called when this node has changed superseded_at on the status page. */
+    void (*on_superseded)(void *ctx);
     /*
      * Delivers the response to a request that was submitted with
      * raftd_node_request_member_change().

@@ -164,7 +164,7 @@ static void on_message(void *ctx, const struct raft_message *message)
 {
     struct raftd_node *node = ctx;
 
-    if (!raftd_is_running(&node->env)) {
+    if (!raftd_is_running(&node->env) || node->admission.is_superseded) {
         return;
     }
     node->has_events = true;
@@ -219,13 +219,24 @@ static enum peers_rejection on_validate(void *ctx, const struct peers_hello *pee
     return result;
 }
 
+static bool on_has_replaced(void *ctx, const struct peers_hello *peer_hello, char *text,
+                            size_t text_bytes)
+{
+    struct raftd_node *node = ctx;
+
+    return succession_rejects(&node->succession, peer_hello, text, text_bytes);
+}
+
 static void on_rejected(void *ctx, const struct peers_hello *peer_hello,
                         enum peers_rejection reason, const char *text)
 {
     struct raftd_node *node = ctx;
 
     node->has_events = true;
-    raftd_members_rejected(&node->members, peer_hello, reason, text);
+    if (reason != PEERS_REJECTED_REPLACED ||
+        succession_handle_rejection(&node->succession, peer_hello, text)) {
+        raftd_members_rejected(&node->members, peer_hello, reason, text);
+    }
 }
 
 /* A node that is itself still joining lists no members, because its membership may be old. */
@@ -257,6 +268,7 @@ static void on_connected(void *ctx, node_id peer)
     admission_connected(&node->admission, peer);
     history_holds_repeat(&node->history_holds);
     address_book_advertise(&node->addresses, peer, node->members.membership.index);
+    member_service_register_now(node->changes.service); /* The peer may have ended a move. */
     disk_pressure_peer_connected(&node->disk, peer);
     timeline_gossip_connected(&node->timeline_gossip, peer);
     token_gossip_restart(&node->token_gossip, &node->admission.conf, node->env.now);
@@ -276,6 +288,7 @@ static void on_disconnected(void *ctx, node_id peer)
 
     node->has_events = true;
     admission_disconnected(&node->admission, peer);
+    raftd_changes_peer_lost(&node->changes, peer);
     member_reports_lost(&node->reports, peer);
     election_events_on_peer_lost(&node->election_events, peer, LEADER_CAUSE_CONNECTION_LOST);
     if (raftd_has_core(&node->env)) {
@@ -364,6 +377,13 @@ static void on_control_message(void *ctx, node_id from, enum peers_control kind,
         disk_pressure_clear_peer(&node->disk, from);
         rc = address_book_handle_address(&node->addresses, from, data, len_bytes, true);
         break;
+    case PEERS_CONTROL_REACHED:
+        rc = address_book_handle_reached(&node->addresses, data, len_bytes);
+        member_service_register_now(node->changes.service);
+        break;
+    case PEERS_CONTROL_SUPERSEDED:
+        rc = succession_handle_report(&node->succession, from, data, len_bytes);
+        break;
     case PEERS_CONTROL_NAME:
         rc = address_book_handle_name(&node->addresses, from, data, len_bytes);
         break;
@@ -440,6 +460,7 @@ void raftd_node_peers_events(struct raftd_node *node, struct peers_events *out)
 {
     *out = (struct peers_events){.fill_hello = on_make_hello,
                                  .validate = on_validate,
+                                 .has_replaced = on_has_replaced,
                                  .rejected = on_rejected,
                                  .connected = on_connected,
                                  .disconnected = on_disconnected,

@@ -47,6 +47,7 @@ struct raftd_node {
     struct raftd_requests requests;
     struct raftd_outbox outbox;
     struct departures departures;
+    struct succession succession;
     struct raftd_changes changes;
     struct raftd_flow flow;
     struct lease_relay relay;

@@ -281,6 +281,7 @@ void raftd_publisher_publish(struct raftd_publisher *publisher)
         .log_corrupt = publisher->env->basic.is_repairing &&
                        (publisher->env->basic.lead == 0 || publisher->storage->loss.end.index != 0),
         .removed = publisher->members->removed_at.ns != 0,
+        .old_cluster_id = publisher->succession->old_cluster_id,
         .cluster_version = publisher->version->current,
         .max_cluster_version = cluster_version_allowed(publisher->version),
         .lags_without_space = disk_pressure_is_out_of_reach(publisher->disk, cluster_commit),
@@ -319,7 +320,8 @@ void raftd_publisher_report_ready(struct raftd_publisher *publisher)
 
     if (publisher->ready_reported ||
         (publisher->env->options.first_start && basic->sole_voter && !basic->term_committed &&
-         publisher->status_writer->status.sole_voter == 0) ||
+         publisher->status_writer->status.sole_voter == 0 &&
+         !publisher->admission->is_superseded) ||
         is_replaying_membership(publisher)) {
         return;
     }

@@ -7,12 +7,14 @@
 
 #include "raftd/leader/election.h"
 #include "raftd/node/members.h"
+#include "raftd/node/succession.h"
 #include "raftd/reports/health.h"
 #include "raftd/reports/slow_monitor.h"
 
 /* Set the pointers in the first group, which are borrowed, and zero the rest. */
 struct raftd_publisher {
     const struct raftd_env *env;
+    const struct succession *succession;
     const struct raftd_storage *storage;
     struct raftd_requests *requests;
     const struct raftd_members *members;

@@ -145,6 +145,9 @@ static void create_core(struct raftd_startup *startup)
      */
     (void)ms_status_page_read(startup->env->options.page, false, &before);
     election_start(startup->election, election_history(startup, &before), startup->env->now);
+    if (startup->env->options.first_start && !startup->admission->bootstrapping) {
+        election_ask_peers_first(startup->election, startup->env->now);
+    }
     raftd_storage_adopt(startup->storage);
     raft_basic_status(startup->env->raft, &startup->env->basic);
     election_events_start(startup->election_events, &before,

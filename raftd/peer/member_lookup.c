@@ -30,6 +30,13 @@ bool peers_is_connected(const struct peers *peers, node_id peer)
     return peer_members_is_up(peer_members_find(peers, peer));
 }
 
+const char *peers_connected_url(const struct peers *peers, node_id peer)
+{
+    const struct peer_member *member = peer_members_find(peers, peer);
+
+    return peer_members_is_up(member) ? member->dialed_url : "";
+}
+
 uint32_t peers_round_trip_us(const struct peers *peers, node_id peer)
 {
     const struct peer_member *member = peer_members_find(peers, peer);

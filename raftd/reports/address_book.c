@@ -7,6 +7,9 @@
  * If two members both move to new peer URLs, each knows only the other's old URL, so a third node
  * must pass on the new URLs. A node that is connected to a moved member therefore sends a
  * PEERS_CONTROL_ADDRESS_GOSSIP control message to all other members, once per election timeout.
+ *
+ * A node cannot know whether its own URL works, so each new connection also carries the URL that
+ * was dialed, in a PEERS_CONTROL_REACHED message.
  */
 #include "raftd/reports/address_book.h"
 
@@ -108,6 +111,47 @@ static void merge_listed_url(const struct address_book *book, struct peers_membe
     }
 }
 
+/* Returns true if `urls` overlap with a former address at which the member must not be dialed. */
+static bool is_retired(const struct ms_conf_member *member, const char *urls)
+{
+    char known[MS_PEER_URL_BYTES];
+
+    ms_conf_member_known_urls(member, known);
+    return auto_codec_lists(member->former_urls, urls) && !ms_peer_urls_overlap(urls, known) &&
+           !ms_peer_urls_overlap(urls, member->peer_url);
+}
+
+static bool is_retired_by_any(const struct ms_conf_state *conf, const char *urls)
+{
+    for (uint32_t i = 0; i < conf->member_count; i++) {
+        if (is_retired(&conf->members[i], urls)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Drops a contact's retired URLs, and adds its previous one while it is moving. */
+static void follow_move(const struct address_book *book, struct peers_member *contact)
+{
+    const struct ms_conf_member *member = membership_find(&book->admission->conf, contact->id);
+    const char *connected = book->network->connected_url(book->network->peers, contact->id);
+    char previous[MS_PEER_URL_BYTES];
+
+    if (member == NULL) {
+        return;
+    }
+    contact->is_moving = (member->flags & MS_CONF_MOVING) != 0;
+    if (contact->is_moving) {
+        const bool is_elsewhere = connected[0] != '\0' && strcmp(connected, contact->url) != 0;
+
+        ms_conf_member_known_urls(member, previous);
+        ms_peer_urls_at(is_elsewhere ? connected : previous, 0, contact->fallback_url);
+    } else if (is_retired(member, contact->fallback_url)) {
+        ms_peer_urls_at(member->peer_url, 1, contact->fallback_url);
+    }
+}
+
 /* Copies the URLs at `position` in the list of the current options, whichever kind it is. */
 static bool listed_at(const struct ms_config *config, size_t position,
                       char dst[static MS_PEER_URL_BYTES])
@@ -167,17 +211,23 @@ static const char *list_candidates(struct address_book *book)
     char own[MS_PEER_URL_BYTES];
     char urls[MS_PEER_URL_BYTES];
     size_t used = 0;
+    bool has_stayed;
 
     if (!ms_initial_cluster_urls(book->config, book->name, own)) {
         memcpy(own, book->admission->own_url, sizeof(own));
     }
-    if (self == NULL || admission_is_joining(book->admission) ||
-        (ms_peer_urls_overlap(own, self->peer_url) && !has_half_moved(book))) {
+    if (self == NULL || admission_is_joining(book->admission)) {
+        return NULL;
+    }
+    ms_conf_member_known_urls(self, urls);
+    has_stayed = ms_peer_urls_overlap(own, self->peer_url) || ms_peer_urls_overlap(own, urls);
+    if (has_stayed && !has_half_moved(book)) {
         return NULL;
     }
     /* The URLs fit, because they are part of an option of the same size. */
     for (size_t i = 0; listed_at(book->config, i, urls); i++) {
-        if (!ms_peer_urls_overlap(urls, own)) {
+        if (!ms_peer_urls_overlap(urls, own) &&
+            !(has_stayed && is_retired_by_any(&book->admission->conf, urls))) {
             used += (size_t)snprintf(book->candidates + used, sizeof(book->candidates) - used,
                                      "%s%s", used > 0 ? " " : "", urls);
         }
@@ -229,6 +279,9 @@ void address_book_update(struct address_book *book, raft_index conf_index,
         } else {
             address->id = 0;
         }
+    }
+    for (size_t i = 0; i < count; i++) {
+        follow_move(book, &contacts[i]);
     }
     status_writer_set_fallbacks(status_writer, book->admission->self, book->client_urls,
                                 book->name);
@@ -289,6 +342,7 @@ void address_book_advertise(const struct address_book *book, node_id peer, raft_
         membership_find(&book->admission->conf, book->admission->self);
     uint8_t control[sizeof(conf_index) + MS_PEER_URL_BYTES + MS_CLIENT_URLS_BYTES];
     struct ms_wire wire = ms_wire_writer(control, sizeof(control));
+    const char *reached = book->network->connected_url(book->network->peers, peer);
     struct member_address own = {.conf_index = conf_index};
 
     admission_advertised_url(book->admission, own.url);
@@ -307,6 +361,38 @@ void address_book_advertise(const struct address_book *book, node_id peer, raft_
     }
     (void)peers_network_send_control(book->network, peer, PEERS_CONTROL_ADDRESS, control,
                                      wire.used_bytes);
+    if (reached[0] != '\0') {
+        (void)peers_network_send_control(book->network, peer, PEERS_CONTROL_REACHED,
+                                         (const uint8_t *)reached, strlen(reached));
+    }
+}
+
+int address_book_handle_reached(struct address_book *book, const uint8_t *data, size_t len_bytes)
+{
+    const struct ms_conf_member *self =
+        membership_find(&book->admission->conf, book->admission->self);
+    char known[MS_PEER_URL_BYTES] = "";
+    struct ms_peer_url url;
+
+    if (ms_peer_url_parse((const char *)data, len_bytes, &url) != MS_OK) {
+        return MS_EPROTO;
+    }
+    if (self != NULL) {
+        ms_conf_member_known_urls(self, known);
+    }
+    /* A peer that still uses the old URL must not undo the news of another. */
+    if (book->reached_url[0] == '\0' || !ms_peer_urls_overlap(url.text, known)) {
+        memcpy(book->reached_url, url.text, sizeof(book->reached_url));
+    }
+    return MS_OK;
+}
+
+bool address_book_responds_at(const struct address_book *book, node_id id, const char *urls)
+{
+    return ms_peer_urls_overlap(id == book->admission->self
+                                    ? book->reached_url
+                                    : book->network->connected_url(book->network->peers, id),
+                                urls);
 }
 
 int address_book_handle_address(struct address_book *book, node_id from, const uint8_t *data,

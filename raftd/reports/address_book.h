@@ -8,6 +8,10 @@
  *   - A member might no longer use the URL that the membership records. If a majority has moved,
  *     only --initial-cluster or --cluster can say where.
  *   - Client URLs are known only to the member itself.
+ *
+ * After `member update`, a member is dialed at its new and its previous URL until it has responded
+ * at the new one. The leader then retires the previous URL, which no list or gossip brings back,
+ * because the member may have left a copy of its data there.
  */
 #ifndef METASTORE_RAFTD_REPORTS_ADDRESS_BOOK_H
 #define METASTORE_RAFTD_REPORTS_ADDRESS_BOOK_H
@@ -37,6 +41,7 @@ struct address_book {
     char name[MS_MEMBER_NAME_BYTES];        /* This node's name, or empty. */
     struct member_address addresses[MS_STATUS_MEMBERS_MAX];
     char candidates[MS_CONFIG_CLUSTER_BYTES]; /* See struct peers_member. */
+    char reached_url[MS_PEER_URL_BYTES]; /* Where a peer has last said that it reaches this node. */
     /* Time at which this node next tells the other members about changed peer URLs (gossip). */
     struct ms_instant gossip_at;
 };
@@ -89,6 +94,15 @@ void address_book_send_gossip(struct address_book *book, struct ms_instant now);
  * member is already connected or the address book is full.
  */
 int address_book_handle_gossip(struct address_book *book, const uint8_t *data, size_t len_bytes);
+
+/*
+ * Returns true if this node is connected to a member at one of these URLs. For this node itself, a
+ * peer must have said so.
+ */
+bool address_book_responds_at(const struct address_book *book, node_id id, const char *urls);
+
+/* Handles a PEERS_CONTROL_REACHED message. Returns MS_EPROTO if it is malformed. */
+int address_book_handle_reached(struct address_book *book, const uint8_t *data, size_t len_bytes);
 
 /* Returns the name that a member advertised, or "". */
 const char *address_book_name(struct address_book *book, node_id id);

@@ -110,6 +110,7 @@ static void update_metrics(struct ms_metrics *metrics, const struct raft_basic_s
     ms_metrics_set(metrics, MS_METRIC_RAFT_IS_LEARNER, status->is_learner);
     ms_metrics_set(metrics, MS_METRIC_CLUSTER_VERSION, status->cluster_version);
     ms_metrics_set(metrics, MS_METRIC_CLUSTER_VERSION_MAX, status->max_cluster_version);
+    ms_metrics_set(metrics, MS_METRIC_OLD_CLUSTER, status->old_cluster_id != 0);
     ms_metrics_set(metrics, MS_METRIC_LOG_STALLED, status->log_stalled);
     ms_metrics_set(metrics, MS_METRIC_RAFT_QUORUM_STALLED, status->quorum_stalled);
 }
@@ -170,6 +171,7 @@ void status_writer_update(struct status_writer *status_writer,
     REPLACE(status->log_corrupt, inputs->log_corrupt ? 1u : 0u, changed);
     REPLACE(status->is_forked, inputs->is_forked ? 1u : 0u, changed);
     REPLACE(status->quorum_stalled, inputs->quorum_stalled ? 1u : 0u, changed);
+    REPLACE(status->old_cluster_id, inputs->old_cluster_id, changed);
     REPLACE(status->removed, inputs->removed ? 1u : 0u, changed);
     if (!changed) {
         return;

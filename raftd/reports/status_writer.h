@@ -41,6 +41,7 @@ struct status_writer_inputs {
     bool log_stalled;
     bool quorum_stalled;
     bool removed;
+    uint64_t old_cluster_id;
     uint32_t cluster_version;
     uint32_t max_cluster_version;
     /* True if this node cannot store the entries up to cluster_commit because its disk is full. */

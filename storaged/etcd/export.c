@@ -390,6 +390,10 @@ static int write_meta(struct exporter *exporter, struct ms_err *err)
         encode_revision(meta->compact_revision, 0, compacted);
         MS_TRY(put_named(exporter, ETCD_META_FINISHED_COMPACT, compacted, sizeof(compacted), err));
     }
+    if (exporter->info.conf_bytes > 0) {
+        MS_TRY(put_named(exporter, ETCD_META_MEMBERS, exporter->info.conf,
+                         exporter->info.conf_bytes, err));
+    }
     if (exporter->standby.role == MS_STANDBY_ACTIVE) {
         MS_TRY(put_standby(exporter, err));
     }

@@ -2,7 +2,7 @@
  * Converts a metastore snapshot (storaged/snapshot/format.h) to etcd's format (schema.h).
  *
  * The result contains the keys with their history, the compact revision, the leases, and the users
- * and roles. It contains no members and no alarms, because a restore creates a new cluster. It
+ * and roles. To etcd it has no members and no alarms, because a restore creates a new cluster. It
  * names no storage version, so that every etcd release from 3.4 on accepts it.
  */
 #ifndef METASTORE_STORAGED_ETCD_EXPORT_H

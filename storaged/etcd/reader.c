@@ -224,6 +224,19 @@ static int read_standby(struct reader *reader, struct ms_bytes value, struct ms_
     return MS_OK;
 }
 
+/* Keeps the cluster that saved the snapshot, so that a restore knows which one it replaces. */
+static int read_origin(struct reader *reader, struct ms_bytes value, struct ms_err *err)
+{
+    struct ms_conf_state conf;
+
+    if (ms_conf_state_decode(value.data, value.len_bytes, &conf) != MS_OK) {
+        return ms_err_set(err, MS_ECORRUPT, 0, "the record " ETCD_META_MEMBERS " is malformed");
+    }
+    memcpy(reader->info.conf, value.data, value.len_bytes);
+    reader->info.conf_bytes = value.len_bytes;
+    return MS_OK;
+}
+
 static int on_meta(void *ctx, struct ms_bytes name, struct ms_bytes value, struct ms_err *err)
 {
     struct reader *reader = ctx;
@@ -231,6 +244,9 @@ static int on_meta(void *ctx, struct ms_bytes name, struct ms_bytes value, struc
 
     if (ms_bytes_equal_text(name, ETCD_META_CONSISTENT_INDEX)) {
         return raise_to(&reader->database.consistent_index, value, sizeof(uint64_t), err);
+    }
+    if (ms_bytes_equal_text(name, ETCD_META_MEMBERS)) {
+        return read_origin(reader, value, err);
     }
     if (ms_bytes_equal_text(name, ETCD_META_STANDBY)) {
         return read_standby(reader, value, err);

@@ -19,6 +19,8 @@
  *   meta             confState                  JSON; since etcd 3.5
  *                    consistent_index           index of the last applied Raft entry
  *                    finishedCompactRev         revision of the last completed compaction
+ *                    metastoreMembers           ignored by etcd: the cluster that saved the
+ *                                               snapshot (common/node/conf_state.h)
  *                    metastoreStandby           only from a standby, and ignored by etcd: its
  *                                               applied index, then its state (common/kv/standby.h)
  *                    scheduledCompactRev        revision of the last requested compaction
@@ -58,6 +60,7 @@
 #define ETCD_META_CONF_STATE        "confState"
 #define ETCD_META_CONSISTENT_INDEX  "consistent_index"
 #define ETCD_META_FINISHED_COMPACT  "finishedCompactRev"
+#define ETCD_META_MEMBERS           "metastoreMembers"
 #define ETCD_META_STANDBY           "metastoreStandby"
 #define ETCD_META_SCHEDULED_COMPACT "scheduledCompactRev"
 #define ETCD_META_STORAGE_VERSION   "storageVersion"

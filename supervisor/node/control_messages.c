@@ -13,6 +13,7 @@
 #include "common/ipc/control.h"
 #include "common/os/file.h"
 #include "supervisor/datadir/joined.h"
+#include "supervisor/datadir/succession.h"
 #include "supervisor/node/private.h"
 #include "supervisor/worker/blocked_calls.h"
 
@@ -182,6 +183,21 @@ static void on_joined(const struct supervisor *s, struct worker *worker, const v
     }
 }
 
+static void on_superseded(const struct supervisor *s, struct worker *worker)
+{
+    const node_id member = ms_status_get(&s->status_page->raftd.superseded_at);
+    struct ms_err err;
+
+    if (worker->role->role != MS_ROLE_RAFTD) {
+        on_protocol_error(worker, "only raftd may send SUPERSEDED");
+        return;
+    }
+    ms_status_set(&s->status_page->supervisor.superseded_at, member);
+    if (superseded_write(s->config.node_dir, member, &err) != MS_OK) {
+        ms_log_err(MS_LOG_ERROR, "cannot record whether this cluster was replaced", &err);
+    }
+}
+
 static void on_removed(struct supervisor *s, struct worker *worker)
 {
     if (worker->role->role != MS_ROLE_RAFTD) {
@@ -259,6 +275,9 @@ static void on_message(struct supervisor *s, struct worker *worker,
         break;
     case MS_CONTROL_JOINED:
         on_joined(s, worker, message->payload);
+        break;
+    case MS_CONTROL_SUPERSEDED:
+        on_superseded(s, worker);
         break;
     case MS_CONTROL_REMOVED:
         on_removed(s, worker);

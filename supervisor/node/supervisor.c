@@ -22,6 +22,7 @@
 #include "common/status/member_names.h"
 #include "supervisor/datadir/joined.h"
 #include "supervisor/datadir/outdated.h"
+#include "supervisor/datadir/succession.h"
 #include "supervisor/etcd/command.h"
 #include "supervisor/etcd/data_files.h"
 #include "supervisor/node/auto_membership.h"
@@ -29,6 +30,7 @@
 #include "supervisor/node/private.h"
 #include "supervisor/start/force_new_cluster.h"
 #include "supervisor/start/member_id.h"
+#include "supervisor/start/predecessor.h"
 #include "supervisor/worker/build_info.h"
 #include "supervisor/worker/process.h"
 
@@ -355,11 +357,13 @@ static int set_up(struct supervisor *s, struct ms_err *err)
     MS_TRY(privileges_drop(&s->config, &s->user, err));
     MS_TRY(member_id_find(&start, s->peer_certificates.bundle_fd, err));
     MS_TRY(force_new_cluster_run(&start, err));
+    MS_TRY(predecessor_check(&start, s->peer_certificates.bundle_fd, err));
     MS_TRY(auto_membership_wait(s, err));
+    ms_status_set(&s->status_page->supervisor.superseded_at, superseded_read(s->datadir.dir_fd));
     if (s->config.join != 0 && s->config.join_index == 0) {
         s->config.join_index = joined_read(&s->datadir);
     }
-    /* The two previous steps may have replaced the directory of the snapshots. */
+    /* The previous steps may have replaced the directory of the snapshots. */
     etcd_data_files_block(&s->config, s->options->etcd != NULL, s->datadir.dir_fd);
     MS_TRY(outdated_check(s->config.node_dir, s->datadir.data_id, err));
     return start_handles(s, err);

@@ -24,6 +24,7 @@
 #include "supervisor/datadir/members_file.h"
 #include "supervisor/datadir/outdated.h"
 #include "supervisor/datadir/removal.h"
+#include "supervisor/datadir/succession.h"
 #include "supervisor/datadir/wal_dir.h"
 #include "supervisor/worker/helper.h"
 
@@ -152,7 +153,7 @@ static int copy_data(const struct start_context *start, struct ms_offline_reques
                      "the revision or term of the data is ahead of this machine's "
                      "clock, so revisions that only the old members had may be reused");
     }
-    return MS_OK;
+    return predecessor_record(work_dir, &done, err);
 }
 
 static int build(const struct start_context *start, struct ms_err *err)
@@ -262,7 +263,7 @@ static int install(const struct start_context *start, struct ms_err *err)
         MS_NODE_FILE_SHUTDOWN_COPY, MS_NODE_FILE_QUARANTINE, MS_NODE_FILE_COPIED,
         MS_NODE_FILE_SUMMARY,       MS_NODE_FILE_LOG_MARK,   MS_NODE_DIR_CORRUPT_LOG,
         MS_NODE_FILE_LOG_LOSS,      OUTDATED_FILE_NAME,      OUTDATED_COPY_NAME,
-        REMOVAL_FILE_NAME};
+        REMOVAL_FILE_NAME,          SUPERSEDED_FILE_NAME};
     static const char *const replaced[] = {MS_NODE_DIR_SNAPSHOTS, MS_NODE_DIR_WAL,
                                            MS_NODE_DIR_ROCKS_LOG};
 
@@ -276,6 +277,7 @@ static int install(const struct start_context *start, struct ms_err *err)
     for (size_t i = 0; i < sizeof(replaced) / sizeof(replaced[0]); i++) {
         MS_TRY(replace_entry(start, replaced[i], err));
     }
+    MS_TRY(replace_entry(start, PREDECESSOR_FILE_NAME, err));
     MS_TRY(datadir_renew_data_id(start->datadir, start->config, err));
     MS_TRY(forget_members(start->config, err));
     MS_TRY(rename_entry(start, BUILT_NAME, BUILDING_NAME, err));

@@ -1,7 +1,7 @@
 /*
- * Fuzzes the readers of the commit hint and of the state summary. Each gets the input as it is, and
- * with a valid checksum. An accepted file must yield its own fields, and must be rejected once a
- * bit is flipped.
+ * Fuzzes the readers of the commit hint, the state summary and the files about a restore. Each gets
+ * the input as it is, and with a valid checksum. An accepted file must yield its own fields, and
+ * must be rejected once a bit is flipped.
  */
 #include <fcntl.h>
 #include <stdio.h>
@@ -14,8 +14,10 @@
 #include "common/base/le.h"
 #include "common/node/conf_state.h"
 #include "common/node/files.h"
+#include "common/os/file_copy.h"
 #include "storaged/divergence/placeholder.h"
 #include "storaged/log/commit_hint.h"
+#include "supervisor/datadir/succession.h"
 
 #define DATA_ID      7
 #define HINT_BYTES   24
@@ -102,12 +104,35 @@ static void fuzz_summary(const uint8_t *data, size_t size)
     require(!read_summary(file, bytes, &info));
 }
 
+static void fuzz_succession(const uint8_t *data, size_t size)
+{
+    static struct predecessor predecessor;
+    static char text[2 * sizeof(predecessor)];
+    const int dir_fd = open(config.node_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+
+    put_file(PREDECESSOR_FILE_NAME, data, size);
+    (void)predecessor_read(dir_fd, &predecessor);
+    (void)snprintf(text, sizeof(text) - MS_FILE_COPY_LINE_BYTES, "%.*s", (int)size,
+                   (const char *)data);
+    ms_file_copy_seal(text, 0);
+    put_file(PREDECESSOR_FILE_NAME, (const uint8_t *)text, strlen(text));
+    require(predecessor_read(dir_fd, &predecessor) != MS_OK ||
+            strstr(text, predecessor.urls) != NULL);
+    text[size % strlen(text)] ^= 1;
+    put_file(SUPERSEDED_FILE_NAME, (const uint8_t *)text, strlen(text));
+    require(superseded_read(dir_fd) == UINT64_MAX);
+    put_file(PREDECESSOR_FILE_NAME, NULL, 0);
+    put_file(SUPERSEDED_FILE_NAME, NULL, 0);
+    require(close(dir_fd) == 0);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     (void)snprintf(config.node_dir, sizeof(config.node_dir), "/tmp/ms-node-files-fuzz-XXXXXX");
     require(mkdtemp(config.node_dir) != NULL);
     fuzz_hint(data, size);
     fuzz_summary(data, size);
+    fuzz_succession(data, size);
     put_file(MS_NODE_FILE_COMMIT_HINT, NULL, 0);
     put_file(MS_NODE_FILE_SUMMARY, NULL, 0);
     require(rmdir(config.node_dir) == 0);

@@ -62,7 +62,9 @@ static inline bool lacks_required_leader(const struct rpc *rpc, const struct ms_
 {
     const struct ms_instant since = {.ns = raft->leaderless_since_ns};
 
-    if (raft->leader != 0 || !rpc->requires_leader) {
+    /* A superseded member waits for no election, and the gate gives that reason. */
+    if (raft->leader != 0 || !rpc->requires_leader ||
+        store_outage(rpc->v3->store) == MS_OUTAGE_SUPERSEDED) {
         return false;
     }
     return access_election_of(rpc) == ACCESS_ELECTION_REJECTS ||

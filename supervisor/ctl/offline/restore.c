@@ -24,6 +24,7 @@
 #include "supervisor/ctl/offline/restore_members.h"
 #include "supervisor/ctl/offline/restore_point.h"
 #include "supervisor/ctl/offline/restore_target.h"
+#include "supervisor/datadir/succession.h"
 
 /* Tolerated clock difference between machines. */
 #define CLOCK_SLACK_S 60
@@ -142,6 +143,7 @@ static int write_data(struct restore *restore, struct ms_err *err)
     request->keep_revision = arguments_has(restore->arguments, OPTION_KEEP_REVISION);
     request->used_revision = request->keep_revision != 0 ? 0 : restore->point.highest_revision;
     MS_TRY(restore_source_run(&restore->env, request, restore->source.fd, &restore->event, err));
+    MS_TRY(predecessor_record(restore->config.node_dir, &restore->event, err));
     return restore_target_commit(&restore->target, err);
 }
 

@@ -7,19 +7,27 @@
 #include <string.h>
 #include <xxhash.h>
 
+#include "common/node/cluster_id.h"
 #include "supervisor/ctl/client/connection.h"
 #include "supervisor/ctl/offline/restore_history.h"
 
 /* This includes the lookup, which loses 5 s for each of up to two name servers that are down. */
 #define CONNECT_TIMEOUT_MS 15000
 
-static uint64_t upper_half(const struct restore_group *group, uint64_t old_id)
+/* The lowest bits of the ID depend on the restored state, and the others on the group. */
+#define STATE_BITS 24
+
+static uint64_t group_part(const struct restore_group *group, uint64_t old_id)
 {
     const uint64_t seed = XXH3_64bits_withSeed(group->token, strlen(group->token), old_id);
     uint8_t members[MS_CONF_STATE_BYTES_MAX];
 
     ms_conf_state_encode(group->conf, members);
-    return XXH3_64bits_withSeed(members, ms_conf_state_encoded_bytes(group->conf), seed) >> 32 | 1;
+    return ms_cluster_id_after(
+               old_id,
+               XXH3_64bits_withSeed(members, ms_conf_state_encoded_bytes(group->conf), seed)) >>
+               STATE_BITS |
+           1;
 }
 
 static bool has_written(const struct backup_dir *dir, uint64_t cluster_id, node_id member)
@@ -64,10 +72,10 @@ uint64_t restore_group_find_started(const struct restore_group *group,
     for (const struct backup_name *old = dir->files; old < dir->files + dir->count; old++) {
         if ((old == dir->files || !backup_name_same_series(old, old - 1)) &&
             restore_history_is_wanted(old, env->arguments->text[OPTION_SERIES])) {
-            const uint64_t upper = upper_half(group, old->cluster_id);
+            const uint64_t upper = group_part(group, old->cluster_id);
 
             for (size_t i = 0; i < dir->count; i++) {
-                if (dir->files[i].cluster_id >> 32 == upper &&
+                if (dir->files[i].cluster_id >> STATE_BITS == upper &&
                     (newest == NULL || dir->files[i].time_s > newest->time_s)) {
                     newest = &dir->files[i];
                 }
@@ -90,9 +98,9 @@ int restore_group_assign_id(const struct restore_group *group, const struct argu
                                  htole64(state->end_hash),
                                  htole64(arguments->number[OPTION_MIN_REVISION]),
                                  htole64(arguments->number[OPTION_BUMP_REVISION])};
-    const uint64_t id =
-        upper_half(group, state->cluster_id) << 32 |
-        XXH3_64bits_withSeed(position, sizeof(position), MS_OFFLINE_NUMBERING_ID) >> 32;
+    const uint64_t id = group_part(group, state->cluster_id) << STATE_BITS |
+                        XXH3_64bits_withSeed(position, sizeof(position), MS_OFFLINE_NUMBERING_ID) >>
+                            (64 - STATE_BITS);
 
     if (started_id != 0 && id != started_id) {
         return ms_err_set(

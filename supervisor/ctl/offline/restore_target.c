@@ -17,6 +17,7 @@
 #include "supervisor/datadir/layout.h"
 #include "supervisor/datadir/log_owner.h"
 #include "supervisor/datadir/members_file.h"
+#include "supervisor/datadir/succession.h"
 #include "supervisor/datadir/wal_dir.h"
 #include "supervisor/etcd/data_files.h"
 
@@ -34,8 +35,9 @@ static const char *path_of(const struct restore_target *target, const char *name
 /* Returns true if a restore can have created the directory entry `name`. */
 static bool is_restored_file(const char *name)
 {
-    static const char *const stems[] = {MS_IDENTITY_FILE_NAME, "members", MS_NODE_DIR_SNAPSHOTS,
-                                        MS_NODE_DIR_WAL, MS_NODE_DIR_ROCKS_LOG};
+    static const char *const stems[] = {MS_IDENTITY_FILE_NAME, "members",
+                                        MS_NODE_DIR_SNAPSHOTS, MS_NODE_DIR_WAL,
+                                        MS_NODE_DIR_ROCKS_LOG, PREDECESSOR_FILE_NAME};
     static const char *const suffixes[] = {"", ".new", ".copy"};
 
     for (size_t i = 0; i < sizeof(stems) / sizeof(stems[0]); i++) {

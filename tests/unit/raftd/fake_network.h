@@ -61,7 +61,8 @@ struct fake_network {
     struct fake_transfer transfers[64];
     size_t transfer_count;
     peers_transfer last_transfer;
-    bool connected[FIXTURE_MEMBERS_MAX]; /* Indexed by node id. */
+    bool connected[FIXTURE_MEMBERS_MAX];                        /* Indexed by node id. */
+    char connected_url[FIXTURE_MEMBERS_MAX][MS_PEER_URL_BYTES]; /* Set by the test. */
     size_t member_count;
     struct peers_member members[FIXTURE_MEMBERS_MAX];
 };
@@ -162,6 +163,12 @@ static inline struct peers_activity network_poll_activity(struct peers *peers, n
     return peer < FIXTURE_MEMBERS_MAX ? ((struct fake_network *)peers)->activity[peer] : none;
 }
 
+static inline const char *network_connected_url(const struct peers *peers, node_id peer)
+{
+    return peer < FIXTURE_MEMBERS_MAX ? ((const struct fake_network *)peers)->connected_url[peer]
+                                      : "";
+}
+
 /* Records the list of members to dial. */
 static inline int network_set_members(struct peers *peers, const struct peers_member *members,
                                       size_t count, struct ms_err *err)
@@ -257,6 +264,7 @@ static inline struct peers_network network_calls(struct fake_network *network)
                                   .in_flight_limit = network_in_flight_limit,
                                   .poll_transit = network_poll_transit,
                                   .poll_activity = network_poll_activity,
+                                  .connected_url = network_connected_url,
                                   .set_members = network_set_members,
                                   .revalidate = network_revalidate,
                                   .snapshot_offer = network_snapshot_offer,

@@ -21,6 +21,8 @@ static struct ms_conf_state three_members(void)
     (void)snprintf(conf.members[1].client_urls, sizeof(conf.members[1].client_urls),
                    "http://10.0.0.1:9121");
     (void)snprintf(conf.members[2].name, sizeof(conf.members[2].name), "db-3");
+    (void)snprintf(conf.members[2].former_urls, MS_PEER_URL_BYTES, "http://b:1 http://a:1");
+    conf.members[2].flags |= MS_CONF_MOVING;
     conf.members[0].placement = ms_placement_of("", 0);
     conf.members[2].placement = ms_placement_of("east", 100);
     return conf;
@@ -103,7 +105,7 @@ Test(conf_state, invalid_fields_are_corrupt)
     } cases[] = {
         {0, 1, "unknown format"},  {4, 2, "auto_leave 2"},        {8, 65, "too many members"},
         {12, 1, "padding"},        {24, 0, "member id 0"},        {24, 11, "ids not ascending"},
-        {40, 0, "no flags"},       {41, 1, "unknown flag"},       {44, 0xff, "URL too long"},
+        {40, 0, "no flags"},       {41, 4, "unknown flag"},       {44, 0xff, "URL too long"},
         {46, 1, "member padding"}, {48, 0, "zero byte in a URL"},
     };
 

@@ -184,3 +184,59 @@ Test(membership, empty_input_decodes_to_empty_membership)
     cr_assert_eq(membership.conf.member_count, 0);
     cr_assert_eq(membership_decode(&membership, 0, (const uint8_t *)"junk", 4), MS_ECORRUPT);
 }
+
+static void move(struct membership *membership, const struct raft_conf_state *conf, node_id id,
+                 enum member_move step, int port)
+{
+    struct member_context context = {.move = step};
+    uint8_t bytes[MEMBER_CONTEXT_BYTES_MAX];
+
+    if (port != 0) {
+        (void)snprintf(context.peer_url, sizeof(context.peer_url), "http://host:%d", port);
+    }
+    cr_assert_eq(member_context_decode(bytes, member_context_encode(&context, bytes), &context),
+                 MS_OK);
+    add(membership, conf, id, &context);
+}
+
+Test(membership, a_member_is_known_at_the_last_url_that_has_responded)
+{
+    static struct membership membership;
+    const struct raft_conf_state conf = {.voters = {.count = 1, .ids = {1}}};
+    const struct ms_conf_member *member = &membership.conf.members[0];
+    char expected[MS_PEER_URL_BYTES];
+    char known[MS_PEER_URL_BYTES];
+
+    move(&membership, &conf, 1, MEMBER_MOVE_NONE, 1);
+    for (int port = 1; port < 100; port++) {
+        (void)snprintf(expected, sizeof(expected), "http://host:%d", port);
+        move(&membership, &conf, 1, MEMBER_MOVE_BEGIN, 9999);
+        move(&membership, &conf, 1, MEMBER_MOVE_BEGIN, port + 1);
+        ms_conf_member_known_urls(member, known);
+        cr_assert_str_eq(known, expected);
+        move(&membership, &conf, 1, MEMBER_MOVE_END, 0);
+        ms_conf_member_known_urls(member, known);
+        cr_assert_str_eq(known, member->peer_url);
+        cr_assert_null(strstr(member->former_urls, "9999"));
+    }
+    cr_assert_not_null(strstr(member->former_urls, "http://host:99 http://host:98 "));
+}
+
+Test(membership, former_urls_give_way_to_the_size_limit)
+{
+    static struct membership membership;
+    struct raft_conf_state conf = {0};
+    struct member_context context = {0};
+
+    memset(context.peer_url, 'p', sizeof(context.peer_url) - 1);
+    memset(context.client_urls, 'c', sizeof(context.client_urls) - 1);
+    memset(context.name, 'n', sizeof(context.name) - 1);
+    for (node_id id = 1; id <= MS_STATUS_MEMBERS_MAX; id++) {
+        conf.voters.ids[conf.voters.count++] = id;
+        for (context.move = MEMBER_MOVE_NONE; context.move <= MEMBER_MOVE_BEGIN; context.move++) {
+            add(&membership, &conf, id, &context);
+            cr_assert_leq(ms_conf_state_encoded_bytes(&membership.conf), MS_CONF_STATE_BYTES_MAX);
+        }
+    }
+    cr_assert_str_empty(membership.conf.members[0].former_urls);
+}

@@ -14,6 +14,7 @@
 #include <string.h>
 
 #include "common/base/clock.h"
+#include "common/node/version.h"
 #include "raftd/member/service.h"
 
 #define NODES        3
@@ -115,7 +116,7 @@ static inline void fixture_observe(void *ctx, const struct raft_status *status,
 
         facts->present |= id > NODES || !world->unreachable[id] ? member_at(i) : 0;
     }
-    facts->working = facts->present;
+    facts->working = facts->settled = facts->proven = facts->present;
     facts->is_established = true;
 }
 
@@ -139,6 +140,15 @@ static inline void fixture_advertised(void *ctx, node_id id, struct member_conte
         (void)snprintf(out->client_urls, sizeof(out->client_urls), "%s",
                        world->client_urls[id] ?: "");
     }
+}
+
+/* No simulated node responds at a new URL. */
+static inline bool fixture_responds_at(void *ctx, node_id id, const char *urls)
+{
+    (void)ctx;
+    (void)id;
+    (void)urls;
+    return false;
 }
 
 /* Appends the proposed change to the shared log. */
@@ -214,6 +224,8 @@ static inline struct node *world_node(struct world *world, node_id id)
  */
 static inline void world_init(struct world *world, bool registered)
 {
+    static const uint32_t version = MS_CLUSTER_VERSION_MAX;
+
     memset(world, 0, sizeof(*world));
     world->leader = 1;
     world->term = 2;
@@ -222,11 +234,13 @@ static inline void world_init(struct world *world, bool registered)
         const struct member_service_options options = {
             .config = &node->config,
             .conf = &node->conf,
+            .cluster_version = &version,
             .incarnation_id = 0xa000 + id,
             .calls = {.status = fixture_status,
                       .observe = fixture_observe,
                       .planned = fixture_planned,
                       .advertised = fixture_advertised,
+                      .responds_at = fixture_responds_at,
                       .propose = fixture_propose,
                       .transfer = fixture_transfer,
                       .send_control = fixture_send_control,

@@ -10,7 +10,7 @@
 #include <string.h>
 
 #define MEMBERS_MAX 5
-#define STEPS_MAX   24
+#define STEPS_MAX   40
 
 struct world {
     struct member_facts facts;
@@ -36,8 +36,8 @@ static struct {
 /*
  * Adds a member from a word. Its first letter is the role: a voter, a learner that is promoted
  * automatically, such a learner that has not started (placeholder), or a read replica. That letter
- * is a capital if the member is listed. The second is the condition: working, recovering, unfit,
- * down, or released (x). A "!" follows if the member is stopping.
+ * is a capital if the member is listed. The second is the condition: working, newly working,
+ * recovering, unfit, down, or released (x). A "!" follows if the member is stopping.
  */
 static member_set add(struct world *w, const char *word)
 {
@@ -49,8 +49,9 @@ static member_set add(struct world *w, const char *word)
     f->voters |= role == 'v' ? member : 0;
     f->joining |= role == 'l' || role == 'p' ? member : 0;
     f->started |= role != 'p' ? member : 0;
-    f->present |= strchr("wru", word[1]) != NULL ? member : 0;
-    f->working |= word[1] == 'w' ? member : 0;
+    f->present |= strchr("wnru", word[1]) != NULL ? member : 0;
+    f->working |= strchr("wn", word[1]) != NULL ? member : 0;
+    f->settled |= word[1] == 'w' ? member : 0;
     f->recovering |= word[1] == 'r' ? member : 0;
     f->caught_up |= word[1] == 'w' && role != 'v' ? member : 0;
     f->steady |= member;
@@ -144,6 +145,7 @@ static void start(struct world *w, member_set members)
     f->started |= members;
     f->present |= members;
     f->working |= members;
+    f->settled |= members;
     f->caught_up |= members & ~f->voters;
     f->recovering &= ~members;
     f->gone &= ~members;
@@ -196,6 +198,9 @@ static void apply(struct world *w, struct member_step step)
         f->released |= step.member;
         make_absent(f, step.member);
         break;
+    case MEMBER_STEP_TEST:
+        f->proven = f->working;
+        break;
     }
 }
 
@@ -206,6 +211,9 @@ static struct member_step run(struct world *w)
 
     for (size_t steps = 0;; steps++) {
         const struct member_step step = member_plan(f, &w->declared);
+        const bool takes_voter =
+            (step.kind == MEMBER_STEP_REMOVE || step.kind == MEMBER_STEP_RELEASE) &&
+            (step.member & f->voters & f->working) != 0;
         bool could_write;
 
         if (step.kind == MEMBER_STEP_WAIT) {
@@ -220,6 +228,9 @@ static struct member_step run(struct world *w)
         }
         CHECK(find_leader(f, f->present) != 0);
         CHECK(!could_write || find_leader(f, f->working) != 0);
+        CHECK(!could_write || !takes_voter ||
+              find_leader(f, f->working & f->settled & f->proven) != 0);
+        f->proven = step.kind == MEMBER_STEP_TEST ? f->proven : 0;
         f->self = (f->self & f->present) != 0 ? f->self : find_leader(f, f->present);
     }
 }
@@ -297,7 +308,7 @@ static bool add_twist(struct world *w, size_t twist)
 /* The first LEADER_KINDS of these can lead. */
 static const char *const kinds[] = {"Vw",  "Vr",  "Vu", "Vw!", "Vr!", "Vu!", "vw", "vr", "vu",
                                     "vw!", "vu!", "Vd", "vd",  "Vx!", "vx!", "Lw", "Lr", "Lu",
-                                    "Ld",  "Lw!", "lw", "lw!", "ld",  "Pd",  "rw"};
+                                    "Ld",  "Lw!", "lw", "lw!", "ld",  "Pd",  "rw", "Vn"};
 #define LEADER_KINDS 11
 
 /*

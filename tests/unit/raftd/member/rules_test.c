@@ -18,7 +18,10 @@ struct world {
     uint64_t ranks[MEMBERS_MAX + 1];
     bool down[MEMBERS_MAX + 1];
     unsigned stalled; /* One bit for each id that cannot store entries. */
-    bool is_new;      /* True if the leader was elected recently. */
+    member_set unsettled;
+    member_set returned;
+    member_set untested;
+    bool is_new; /* True if the leader was elected recently. */
     bool allows_quorum_loss;
     bool is_behind; /* True if the learners have not caught up. */
     struct member_facts facts;
@@ -57,11 +60,16 @@ static struct member_rules_inputs inputs_of(struct world *world)
         }
     }
     facts->caught_up = world->is_behind ? 0 : facts->working;
+    facts->settled = ~world->unsettled;
+    facts->returned = world->returned;
+    facts->proven = ~world->untested;
     facts->steady = world->is_new ? 0 : UINT64_MAX;
     facts->is_established = !world->is_new;
     facts->is_busy = world->is_busy;
-    return (struct member_rules_inputs){
-        .conf = &world->conf, .allows_quorum_loss = world->allows_quorum_loss, .facts = facts};
+    return (struct member_rules_inputs){.conf = &world->conf,
+                                        .keeps_former_urls = true,
+                                        .allows_quorum_loss = world->allows_quorum_loss,
+                                        .facts = facts};
 }
 
 static enum ms_member_code goal(struct world *world, enum ms_member_operation operation, node_id id,
@@ -519,4 +527,25 @@ Test(member_rules, id_of_a_successor_is_stable)
 {
     cr_assert(ms_node_id_succeeds(UINT64_C(0xabcdef1638478ae2), 3));
     cr_assert_not(ms_node_id_succeeds(UINT64_C(0xabcdef1638478ae2), 2));
+}
+
+Test(member_rules, a_removal_and_a_new_voter_need_proof_of_the_remaining_voters)
+{
+    struct world world;
+
+    init(&world, 3);
+    world.untested = member_at(2);
+    cr_assert_eq(goal(&world, MS_MEMBER_REMOVE, 2, ""), MS_MEMBER_BUSY);
+    cr_assert(world.decision.needs_test);
+    world.unsettled = member_at(2);
+    cr_assert_eq(goal(&world, MS_MEMBER_REMOVE, 2, ""), MS_MEMBER_BUSY);
+    cr_assert_not(world.decision.needs_test);
+    world.returned = member_at(2);
+    cr_assert_eq(goal(&world, MS_MEMBER_REMOVE, 2, ""), MS_MEMBER_NOT_READY);
+    cr_assert_eq(goal(&world, MS_MEMBER_ADD_VOTER, 4, "http://127.0.0.1:9024"),
+                 MS_MEMBER_NOT_READY);
+    cr_assert_eq(goal(&world, MS_MEMBER_ADD_LEARNER, 4, "http://127.0.0.1:9024"), MS_MEMBER_OK);
+    cr_assert_eq(goal(&world, MS_MEMBER_REMOVE, 3, ""), MS_MEMBER_OK);
+    world.down[2] = true;
+    cr_assert_eq(goal(&world, MS_MEMBER_REMOVE, 2, ""), MS_MEMBER_OK);
 }

@@ -1,6 +1,7 @@
 /*
  * Tests adding and removing members, including members that are offline during the change.
  */
+#include "raftd/node/private.h"
 #include "tests/unit/raftd/node/cluster_fixture.h"
 
 /* The leader learns from the health reports which members work. */
@@ -10,6 +11,15 @@ static struct cluster *create(size_t size)
 
     cluster->delivers_reports = true;
     return cluster;
+}
+
+/* Makes the leader propose a removal in this very iteration, without testing the voters first. */
+static void remove_at_once(struct cluster *cluster, node_id id)
+{
+    const node_id leader = cluster_leader(cluster);
+
+    cluster->worlds[leader]->node->env.config.strict_reconfig_check = 0;
+    cluster_request_change(cluster, leader, MS_MEMBER_REMOVE, id);
 }
 
 static size_t members_at(const struct cluster *cluster, node_id id)
@@ -76,7 +86,7 @@ Test(node_members, new_leader_waits_for_contact_with_members)
     leader = cluster->worlds[cluster_await_leader(cluster)];
     cr_assert_eq(leader->admin_responses, 0, "%s", leader->admin_response.text);
     cluster_isolate(cluster, 3, false);
-    cluster_tick(cluster, 10);
+    cluster_tick(cluster, 50);
     cr_assert_eq(members_at(cluster, 3), 4);
     cluster_destroy(cluster);
 }
@@ -354,7 +364,7 @@ Test(node_members, last_voter_learns_committed_removal_from_removed_node)
     cr_assert_eq(cluster_await_leader(cluster), 1);
     cluster_tick(cluster, 15);
     cluster->stalled[2] = true;
-    cluster_request_change(cluster, 1, MS_MEMBER_REMOVE, 2);
+    remove_at_once(cluster, 2);
     cluster_tick(cluster, 1);
     /* Node 1 has the entry that removes node 2, but never records that the entry is committed. */
     cluster->stalled[1] = true;
@@ -430,7 +440,7 @@ Test(node_members, removed_joiner_exits_gracefully_after_raftd_crash)
     cr_assert_eq(cluster_change(cluster, 1, MS_MEMBER_ADD_VOTER, 4), MS_MEMBER_OK);
     cluster_join(cluster, 4);
     cluster_tick(cluster, 10);
-    cluster_request_change(cluster, 1, MS_MEMBER_REMOVE, 4);
+    remove_at_once(cluster, 4);
     cluster_settle(cluster);
     cr_assert_eq(members_at(cluster, 4), 3);
     cr_assert_eq(cluster->worlds[4]->removed_calls, 0);
@@ -452,7 +462,7 @@ Test(node_members, member_learns_of_removal_after_raftd_crash)
     (void)cluster_await_leader(cluster);
     cluster_tick(cluster, 5);
     cluster->stalled[3] = true;
-    cluster_request_change(cluster, 1, MS_MEMBER_REMOVE, 3);
+    remove_at_once(cluster, 3);
     cluster_settle(cluster);
     cr_assert_eq(members_at(cluster, 1), 2);
     cr_assert_eq(members_at(cluster, 3), 3);
