@@ -10,6 +10,7 @@
 
 #include "tests/simulator/scenario/copies.h"
 #include "tests/simulator/scenario/disk_files.h"
+#include "tests/simulator/scenario/incidents.h"
 #include "tests/simulator/scenario/load.h"
 #include "tests/simulator/scenario/machine.h"
 #include "tests/simulator/scenario/membership.h"
@@ -399,6 +400,7 @@ enum {
     MAINTENANCE = STEP_PROCEDURE | STEP_EXCLUSIVE,
     STEADY_OUTAGE = OUTAGE | STEP_STEADY,
     RECONFIGURES = MAINTENANCE | STEP_CHANGES_MEMBERS,
+    INCIDENT = MAINTENANCE | STEP_ROAMS,
     DISRUPTS = SYMPTOM_ELECTION | SYMPTOM_LOST_LEASE,
     HALTS = DISRUPTS | SYMPTOM_UNHEALTHY,
     RESTARTS = HALTS | SYMPTOM_DEATH,
@@ -444,6 +446,11 @@ const struct step_kind fault_kinds[] = {
     {"drain", membership_drain, 2, RECONFIGURES | STEP_ONLY_LIST_FILE, HALTS},
     {"drain-and-replace", membership_drain_and_replace, 4, RECONFIGURES | STEP_ONLY_LIST_FILE,
      HALTS},
+    {"replace-cluster", incident_replace_cluster, 1, INCIDENT, HALTS},
+    {"repair-by-restore", incident_repair_by_restore, 1, INCIDENT, HALTS},
+    {"remove-hastily", incident_remove_hastily, 1, INCIDENT | STEP_ONLY_MANUAL, HALTS},
+    {"remove-unnoticed", incident_remove_unnoticed, 1, INCIDENT | STEP_ONLY_MANUAL, HALTS},
+    {"move", incident_move, 2, INCIDENT | STEP_ONLY_MANUAL, HALTS},
     {"transfer", procedure_transfer, 2, STEP_PROCEDURE | STEP_ROAMS, SYMPTOM_ELECTION},
     {"transfers", procedure_keep_transferring, 1, MAINTENANCE | STEP_ROAMS, SYMPTOM_ELECTION},
     {"priority", procedure_set_priority, 1, STEP_PROCEDURE, 0},

@@ -467,6 +467,23 @@ static void end_faults(unsigned minority)
     }
 }
 
+void plan_begin_calm(void)
+{
+    step_stop_clock(true);
+    for (struct step *step = steps; step < steps_end; step++) {
+        step->must_end |= step->has_begun && !has_trait(step, STEP_PROCEDURE);
+    }
+    for (const struct step *step = steps; step < steps_end; step++) {
+        TASK_AWAIT(!step->must_end || !step->is_active || !step->has_begun, CONFIG_RECOVERY_MS,
+                   "a fault does not end: step %u", step->number);
+    }
+}
+
+void plan_end_calm(void)
+{
+    step_stop_clock(false);
+}
+
 /* As in etcd, a member that cannot reach the leader does not serve, although the others do. */
 static unsigned without_cut_links(unsigned hosts)
 {

@@ -48,4 +48,10 @@ bool plan_begin_trial(const struct step *procedure);
 /* Runs all rounds, and waits for the last procedure to finish. */
 void plan_run(void);
 
+/* Ends all faults, and lets none begin until plan_end_calm(). Procedures continue. */
+void plan_begin_calm(void);
+
+/* Undoes plan_begin_calm(). */
+void plan_end_calm(void);
+
 #endif

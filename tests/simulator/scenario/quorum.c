@@ -19,7 +19,7 @@ enum {
     DRAIN_LIMIT_MS = 28000 /* A little less than the time after which a drain may end anyway. */
 };
 
-static bool accepts_write(int host)
+bool quorum_accepts_write(int host)
 {
     const struct sockaddr_in address = rest_address(host);
     struct connection connection;
@@ -37,11 +37,11 @@ static int find_server(void)
     const int leader = monitor_leader();
     const unsigned broken = plan_state().broken;
 
-    if (machine_is_up(leader) && (broken & HOST_BIT(leader)) == 0 && accepts_write(leader)) {
+    if (machine_is_up(leader) && (broken & HOST_BIT(leader)) == 0 && quorum_accepts_write(leader)) {
         return leader;
     }
     FOR_EACH_HOST(host, machine_hosts(ROLES_MEMBER)) {
-        if (machine_is_up(host) && accepts_write(host)) {
+        if (machine_is_up(host) && quorum_accepts_write(host)) {
             return host;
         }
     }
@@ -83,14 +83,10 @@ static bool may_stop_serving(void)
     return draining != 0 && (intact_voters() & ~draining) == 0;
 }
 
-/*
- * A leader of release 0.4.0 counts members that cannot apply, or that do not reach each other. No
- * leader can know that the clients do not reach it, and it may be the only member left.
- */
+/* No leader can know that the clients do not reach it, and it may be the only member left. */
 static bool is_excused(void)
 {
-    return may_stop_serving() || machines[monitor_leader()].is_old ||
-           (plan_state().hidden & HOST_BIT(monitor_leader())) != 0;
+    return may_stop_serving() || (plan_state().hidden & HOST_BIT(monitor_leader())) != 0;
 }
 
 void quorum_note_drained(void)

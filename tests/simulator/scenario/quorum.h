@@ -17,4 +17,7 @@ void quorum_watch_new_node(int host);
 /* Call it when a drained node has exited, because the next probe can no longer see that drain. */
 void quorum_note_drained(void);
 
+/* Sends one write to a host, and returns true if it is acknowledged within a second. */
+bool quorum_accepts_write(int host);
+
 #endif
