@@ -461,7 +461,7 @@ const struct step_kind fault_kinds[] = {
     {"restore", copies_restore_backup, 1, STEP_PROCEDURE, 0},
     {"restore-etcd", copies_restore_etcd_snapshot, 1, STEP_PROCEDURE, 0},
     {"restore-member", copies_restore_member, 1, MAINTENANCE, HALTS},
-    {"roll-back", volumes_roll_back_majority, 1, STEP_PROCEDURE, 0},
+    {"roll-back", volumes_roll_back_majority, 2, STEP_PROCEDURE, 0},
     {"small-quota", retention_exceed_quota, 1, STEP_PROCEDURE, 0},
     {"remove-tenant", tenants_remove, 2, STEP_PROCEDURE, 0},
     {"move-tenant", tenants_move, 2, STEP_PROCEDURE, 0},
