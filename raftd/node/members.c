@@ -163,7 +163,11 @@ void raftd_members_rejected(struct raftd_members *members, const struct peers_he
         members->has_new_contacts = true;
         return;
     }
-    if (reason == PEERS_REJECTED_REMOVED && may_mean_predecessor(members, peer_hello)) {
+    /* While a quorum still accepts this node, the peer may be the one with the wrong membership. */
+    if (reason == PEERS_REJECTED_REMOVED &&
+        (may_mean_predecessor(members, peer_hello) ||
+         member_reports_reaches_quorum(members->reports, &members->membership.conf,
+                                       members->env->now))) {
         reason = PEERS_REJECTED_UNKNOWN_PEER;
     }
     admission_handle_rejection(members->admission, peer_hello, reason, text, members->env->now);
