@@ -102,6 +102,12 @@ class Schedule(BackupCase):
             self.ctl("check", name, key)
         self.admin("backup", "own", other)
         self.ctl("check", "own", other)
+        for destination in ["download"], ["download", "--local"], ["-"], ["--backup-dir=elsewhere"]:
+            self.assertEqual(self.ctl("backup", *destination, "-e", f"{self.node.url},{DEAD_URL}", status=FAILED), "")
+            self.assertIn("this member encrypts its backups", self.stderr)
+        self.assertEqual(sorted(os.listdir(self.path("elsewhere"))), ["file", "local", "piped"])
+        self.ctl("backup", "download", key, "-e", self.node.url)
+        self.ctl("check", "download", key)
         self.path("clé").unlink()
         self.assertEqual(self.admin("backup", "-", status=FAILED), "")
         self.assertIn("the node encrypts its backups", self.stderr)

@@ -131,7 +131,13 @@ static void begin_native(struct rpc *rpc, const struct store_result *result)
 void v3_backup_download(struct rpc *rpc)
 {
     const struct v3_backup_request *request = rpc->request;
+    const struct ms_config *config = rpc->v3->config;
 
+    if (request->stores_plaintext && config != NULL && config->backup_key_file[0] != '\0') {
+        rpc_end(rpc, V3_PERMISSION_DENIED,
+                "this member encrypts its backups; pass its key with --backup-key-file");
+        return;
+    }
     /*
      * A local backup starts at once. It holds only the entries that this member has applied,
      * because a later entry might revoke this client's permission. Any other backup first waits

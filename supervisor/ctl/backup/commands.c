@@ -196,7 +196,8 @@ static int from_endpoint(void *ctx, struct backup_job *job, struct ms_err *err)
     struct remote *remote = ctx;
     struct client *client = remote->client;
     const struct v3_backup_request request = {
-        .local = arguments_has(remote->command->arguments, OPTION_LOCAL)};
+        .local = arguments_has(remote->command->arguments, OPTION_LOCAL),
+        .stores_plaintext = remote->command->keys.count == 0};
     struct ms_err cause = {0};
     int rc;
 
