@@ -122,6 +122,7 @@ static void sample_status_page(struct ms_metrics *metrics, const struct ms_statu
         {MS_METRIC_HUNG_STORAGED, &page->supervisor.is_hung[MS_ROLE_STORAGED]},
         {MS_METRIC_HUNG_APID, &page->supervisor.is_hung[MS_ROLE_APID]},
         {MS_METRIC_ARCHIVE_INTERVAL, &page->supervisor.archive_interval_s},
+        {MS_METRIC_BACKUP_RESTORABLE, &page->supervisor.restorable_time_s},
         {MS_METRIC_BACKUP_INTERVAL, &page->supervisor.backup_interval_s},
         {MS_METRIC_BACKUP_LAST_SUCCESS, &page->supervisor.backup_time_s},
         {MS_METRIC_BACKUP_LAST_SIZE, &page->supervisor.backup_size_bytes},

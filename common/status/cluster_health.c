@@ -65,6 +65,7 @@ void ms_node_status_read(struct ms_node_status *node, const struct ms_status_pag
     node->backup_failures = ms_status_get(&page->supervisor.backup_failures);
     node->archive_interval_s = ms_status_get(&page->supervisor.archive_interval_s);
     node->archive_lag_s = ms_status_page_archive_lag_s(page);
+    node->restorable_time_s = ms_status_get(&page->supervisor.restorable_time_s);
 }
 
 const char *ms_cluster_state_name(enum ms_cluster_state state)

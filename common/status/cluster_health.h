@@ -37,6 +37,7 @@ struct ms_node_status {
     uint64_t backup_failures;
     uint64_t archive_interval_s; /* 0 if the log is not archived */
     uint64_t archive_lag_s;
+    uint64_t restorable_time_s;
     bool is_standby;
     bool is_standby_inconsistent;
     bool has_standby_diverged;

@@ -379,7 +379,8 @@ static bool build_backup(const struct ms_node_status *node, struct v3_arena *are
                                              .last_size_bytes = node->backup_size_bytes,
                                              .failures = node->backup_failures,
                                              .archive_interval_seconds = node->archive_interval_s,
-                                             .archive_lag_seconds = node->archive_lag_s};
+                                             .archive_lag_seconds = node->archive_lag_s,
+                                             .restorable_since_seconds = node->restorable_time_s};
     return true;
 }
 

@@ -345,6 +345,8 @@ enum ms_metric_type {
       "Time between archive segments in seconds, or 0 if the log is not archived.")                                              \
     X(ARCHIVE_LAG, APID, SAMPLED, "metastore_backup_archive_lag_seconds", "",                                                    \
       "Seconds since this member's backups and archive last held every acknowledged write.")                                     \
+    X(BACKUP_RESTORABLE, APID, SAMPLED, "metastore_backup_restorable_since_timestamp_seconds", "",                               \
+      "Unix time from which this member's backups and archive can restore every time, or 0 if none is known.")                   \
     X(BACKUP_FAILURES, SUPERVISOR, COUNTER, "metastore_backup_failures_total", "",                                               \
       "Attempts to take a scheduled backup, or to delete old ones, that failed.")                                                \
     X(SLOW, RAFTD, GAUGE, "metastore_slow", "",                                                                                  \

@@ -210,6 +210,7 @@ struct ms_supervisor_status {
     struct ms_status_value resident_bytes;     /* of all processes of the node */
     struct ms_status_value archive_interval_s; /* 0 if the log is not archived */
     struct ms_status_value archived_at_ns;     /* read it with ms_status_page_archive_lag_s() */
+    struct ms_status_value restorable_time_s;  /* Unix time from which all is restorable, or 0 */
     struct ms_status_hold archive_hold;        /* not a revision, but the last archived log index */
     struct ms_status_value wants_to_stop;      /* 1 once the node waits for raftd's may_stop */
     struct ms_status_value awaits_auth;        /* 1 while clients on other machines must wait */

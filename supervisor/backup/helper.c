@@ -157,10 +157,16 @@ static int check_files(const struct backup_helper_request *request, struct backu
     char series[BACKUP_NAME_BYTES];
     const int rc =
         backup_dir_list(dir, backup_name_series(&request->newest, series), true, &report->err);
+    const struct backup_name *origin;
 
     report->list_ticks = dir->count / LISTED_FILES_PER_TICK;
     MS_TRY(rc);
     report->has_backup = check_chain(request, dir, report) == MS_OK;
+    origin = backup_series_find_origin(dir, request->bad_sequence, request->after.index);
+    if (report->has_backup && origin != NULL && request->after.index != 0) {
+        /* A backup can have writes of the second in which it began. */
+        report->restorable_s = origin->time_s + 1;
+    }
     return MS_OK;
 }
 

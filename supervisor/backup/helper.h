@@ -38,6 +38,7 @@ struct backup_helper_request {
     struct backup_position ahead; /* See struct backup_options. */
     struct backup_name newest;    /* The newest backup, or zeros. */
     struct backup_chain verified; /* The files that a check need not read again. */
+    uint64_t bad_sequence; /* The last backup that is unusable or precedes such a file, or 0. */
     /* If not 0, no leader confirms that the segment is current, and its name gets this time. */
     uint64_t local_time_s;
     uint32_t data_id;
@@ -57,8 +58,9 @@ struct backup_helper_report {
     uint32_t has_leftover;
     uint64_t deleted;
     struct backup_chain verified;
-    uint64_t list_ticks; /* The cost of listing the series, in archive intervals. */
-    uint64_t end_time_s; /* The time of the last usable file that was found, or 0. */
+    uint64_t list_ticks;   /* The cost of listing the series, in archive intervals. */
+    uint64_t restorable_s; /* For a check, the time from which all can be restored, or 0. */
+    uint64_t end_time_s;   /* The time of the last usable file that was found, or 0. */
     char path[MS_CONFIG_PATH_BYTES + BACKUP_NAME_BYTES]; /* Not for BACKUP_HELPER_FIND. */
     struct ms_err err;
     /* Why the files that were found cannot be restored. With `has_backup`, why they have a gap. */

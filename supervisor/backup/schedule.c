@@ -40,6 +40,7 @@ struct check {
     uint64_t tick_ms;
     struct backup_chain verified;
     struct ms_instant reread_at; /* When a check last began to read all files. */
+    uint64_t bad_sequence;       /* See struct backup_helper_request. */
     bool is_unreachable;
     bool has_loss;
 };
@@ -98,6 +99,7 @@ static void start_helper(const struct backup_schedule *schedule, struct backup_t
         .newest = schedule->newest,
         .local_time_s = schedule->archive.is_flushing ? schedule->archive.time_s : 0,
         .verified = schedule->check.verified,
+        .bad_sequence = schedule->check.bad_sequence,
         .keys = schedule->key.keys,
         .config = *schedule->node.config};
 
@@ -156,6 +158,13 @@ static void set_archive_time(const struct backup_schedule *schedule, uint64_t ti
     set_archive_lag(schedule, since_ms <= now_ms ? now_ms - since_ms : now_ms);
 }
 
+/* Publishes the time from which every time can be restored, or 0 if that is not known. */
+static void set_restorable(const struct backup_schedule *schedule, uint64_t time_s)
+{
+    ms_status_set(&schedule->node.status_page->supervisor.restorable_time_s,
+                  schedule->archive.interval_ms != 0 ? time_s : 0);
+}
+
 /* Returns true if a restore may not reach the archive's end. Requests a backup if that helps. */
 static bool check_gap(struct backup_schedule *schedule)
 {
@@ -181,6 +190,7 @@ static void start_over(struct backup_schedule *schedule)
     backup_task_cancel(schedule->archive.task);
     backup_task_cancel(schedule->check.task);
     set_archive_end(schedule, (struct backup_position){0});
+    set_restorable(schedule, 0);
     schedule->archive.is_unchecked = false;
     schedule->must_find = true;
     backup_task_schedule(schedule->task, 0);
@@ -201,6 +211,7 @@ static void on_segment_done(void *ctx, const struct backup_helper_report *report
     if (report->has_diverged) {
         record_failure("beginning a new series of backups", &report->err);
         schedule->branch++;
+        schedule->check.bad_sequence = 0;
         start_over(schedule);
         return;
     }
@@ -223,6 +234,7 @@ static void on_segment_done(void *ctx, const struct backup_helper_report *report
             archive->end.index + 1, archive->start_index,
             archive->start_index > schedule->newest.index ? "; a full backup follows" : "");
         record_failure("the archive has a gap", &gap);
+        set_restorable(schedule, 0);
     }
     archive->retry_ms = 0;
     archive->time_s = report->file.time_s;
@@ -311,6 +323,7 @@ static void on_found(struct backup_schedule *schedule, const struct backup_helpe
         record_failure("the archive has a gap", &report->end_err);
     } else if (report->end_err.status != MS_OK) {
         ms_log_err(MS_LOG_WARN, "the archive needs a new full backup", &report->end_err);
+        schedule->check.bad_sequence = report->file.sequence;
     }
     /*
      * Schedule the next backup one interval after the newest backup. If there is no backup, or its
@@ -345,7 +358,7 @@ static void on_written(struct backup_schedule *schedule, const struct backup_hel
     schedule->check.verified = report->verified;
     schedule->check.has_loss = false;
     schedule->check.is_unreachable = false;
-    backup_task_schedule(schedule->check.task, CHECK_TICKS_MIN * schedule->check.tick_ms);
+    backup_task_schedule(schedule->check.task, 0); /* The restorable times have changed. */
     ms_log(MS_LOG_INFO, "wrote and verified a scheduled backup", MS_F_STR("file", report->path),
            MS_F_U64("revision", report->file.revision), MS_F_U64("bytes", report->file.size_bytes),
            MS_F_U64("duration_ms", duration_ms), MS_F_U64("deleted", report->deleted));
@@ -416,6 +429,7 @@ static void on_check_done(void *ctx, const struct backup_helper_report *report,
     }
     check->is_unreachable = false;
     check->has_loss = !report->has_backup;
+    set_restorable(schedule, report->restorable_s);
     if (!check->has_loss) {
         check->verified = report->verified;
         if (report->verified.has_old_key && schedule->retry_ms == 0) {
@@ -423,6 +437,9 @@ static void on_check_done(void *ctx, const struct backup_helper_report *report,
         }
         backup_task_schedule(check->task, (CHECK_TICKS_MIN + report->list_ticks) * check->tick_ms);
         return;
+    }
+    if (report->end_err.status != MS_ENOENT) { /* Later checks see only a file that is missing. */
+        check->bad_sequence = schedule->newest.sequence;
     }
     set_archive_time(schedule, report->end_time_s);
     if (report->end_time_s == 0) {
@@ -493,6 +510,7 @@ static int configure(struct backup_schedule *schedule, struct ms_err *err)
     if (has_new_dir) {
         set_newest(schedule, &(struct backup_name){0});
         schedule->branch = 0;
+        schedule->check.bad_sequence = 0;
     }
     if (configure_archive(schedule, has_new_dir) || has_new_dir || has_new_key) {
         start_over(schedule);

@@ -292,6 +292,26 @@ const struct backup_name *backup_series_follow(const struct backup_dir *dir,
     return last;
 }
 
+const struct backup_name *backup_series_find_origin(const struct backup_dir *dir, uint64_t sequence,
+                                                    uint64_t index)
+{
+    const struct backup_name *origin = NULL;
+
+    for (size_t i = dir->count; i-- > 0;) {
+        const struct backup_name *file = &dir->files[i];
+
+        if (file->is_archived || file->size_bytes == 0 || file->index < index) {
+            continue;
+        }
+        if (file->is_segment) {
+            index = MIN(index, file->sequence - 1);
+        } else if (file->sequence > sequence) {
+            origin = file;
+        }
+    }
+    return origin;
+}
+
 const struct backup_name *backup_series_find_overtaken(const struct backup_dir *dir,
                                                        const struct backup_name *backup)
 {

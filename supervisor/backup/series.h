@@ -147,6 +147,13 @@ const struct backup_name *backup_series_follow(const struct backup_dir *dir,
                                                const struct backup_name *backup);
 
 /*
+ * Returns the oldest backup after the one numbered `sequence` from which segments lead to the entry
+ * `index` without a gap, or NULL. The list must hold one series. Reads no file.
+ */
+const struct backup_name *backup_series_find_origin(const struct backup_dir *dir, uint64_t sequence,
+                                                    uint64_t index);
+
+/*
  * If the archive of its series ends before `backup`, returns the file in the list at which it ends:
  * the last segment, or the oldest backup if no segment follows that. Otherwise returns NULL.
  */

@@ -141,6 +141,7 @@ scenario('the lag of the archive is shown, and a long one is marked', async (too
     mkdirSync(dir);
     await node.start([...node.options, '--backup-dir', dir, '--backup-archive-interval', '1s']);
     await see(/s ago/, panel);
+    await see(/^Restorable since\d{4}-\d\d-\d\d /, panel);
     renameSync(dir, `${dir}.away`);
     await node.put('/k', 'v');
     await see(/^([5-9]|\d\d) s behind/, panel);

@@ -210,6 +210,26 @@ class Scenarios:
             self.restore("--series", window["series"])
             self.assertEqual(self.raw("get", "k"), str(branch))
 
+    def test_status_says_since_when_every_time_is_restorable(self):
+        def since():
+            return self.metric("metastore_backup_restorable_since_timestamp_seconds")
+
+        self.start()
+        known = until(since)
+        for spoil in (self.remove, lambda name: self.save(name, self.load(name)[:-1])):
+            next_second()
+            lost = self.archived(self.put("k"))
+            self.archived(self.put("k"))
+            spoil(next(name for name in self.segments() if name.endswith(f"-r{lost}.log")))
+            until(lambda: since() > known, "a later time")
+            known = since()
+            self.assertEqual(self.status()["node"]["backup"]["restorable_since_seconds"], known)
+            self.assertIn(f"every time is restorable since {iso(known)}", self.admin("status"))
+            next_second()
+            self.archived(self.put("k"))
+            self.assertEqual(self.plan("--to-time", iso(known))["revision"], lost + 1)
+            self.rejects("missing or corrupt", f"--to-revision={lost}")
+
     def test_encryption_can_be_turned_on_and_off(self):
         key = self.create_key("key")
         plain, = self.start()

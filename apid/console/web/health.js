@@ -3,7 +3,7 @@
  * reasons come from the node, so they are the same as in `metastorectl status`.
  */
 import {h} from './dom.js';
-import {clock, duration, plural, sentence, size} from './format.js';
+import {clock, dateAndSecond, duration, plural, sentence, size} from './format.js';
 import {consoleOf, monitor, nameOf} from './monitor.js';
 import {badge} from './widgets.js';
 
@@ -48,6 +48,13 @@ function archiveLag(metrics) {
         [`${duration(lag)} behind `, lag > interval + ARCHIVE_OVERDUE_S && badge('overdue', 'bad')];
 }
 
+/** Describes the time from which this node's backups and archive can restore every time. */
+function restorableSince(metrics) {
+    const since = metrics.sum('backup_restorable_since_timestamp_seconds');
+
+    return since > 0 ? dateAndSecond(since) : 'unknown';
+}
+
 function toleranceOf({state, voters, tolerance}) {
     if (state !== 'healthy' && state !== 'degraded') return null;
     if (tolerance > 0) return `The cluster can tolerate ${plural(tolerance, 'more voter failure')}.`;
@@ -71,7 +78,7 @@ function facts({self, leader, health, metrics}) {
         'Healthy voters': unknown || `${health.healthyVoters} of ${health.voters}`,
         'Leader': leader ? `node ${nameOf(leader)}` : unknown || 'none',
         [`Last backup on node ${nameOf(self)}`]: lastBackup(metrics),
-        ...archiveLag(metrics) && {'Archive': archiveLag(metrics)},
+        ...archiveLag(metrics) && {'Archive': archiveLag(metrics), 'Restorable since': restorableSince(metrics)},
     };
 
     return h('div.bar.facts',
