@@ -117,8 +117,9 @@ void http_add_headers(h2o_mem_pool_t *pool, h2o_headers_t *headers, const struct
     if (text.len > 0) {
         h2o_add_header(pool, headers, H2O_TOKEN_CONTENT_TYPE, NULL, text.base, text.len);
     }
-    if (response->revision != 0) {
-        text = etag_of(pool, response->revision);
+    if (response->revision != 0 || response->etag != NULL) {
+        text = response->etag != NULL ? h2o_iovec_init(response->etag, strlen(response->etag))
+                                      : etag_of(pool, response->revision);
         h2o_add_header(pool, headers, H2O_TOKEN_ETAG, NULL, text.base, text.len);
     }
     if (response->allow != NULL) {

@@ -41,7 +41,7 @@
       "the path must end with a slash, or every name in the object must start with one")      \
     X(PATCH_TWICE, 400, "the JSON object contains a duplicate name")                          \
     X(PATCH_NAME, 400, "a name in the JSON object is empty or forms a reserved path")         \
-    X(BAD_IF_MATCH, 400, "If-Match must be * or one revision in double quotes")               \
+    X(BAD_IF_MATCH, 400, "If-Match must be * or one ETag in double quotes")                   \
     X(BAD_IF_NONE_MATCH, 400, "If-None-Match must be * on a write")                           \
     X(TWO_CONDITIONS, 400, "If-Match and If-None-Match cannot be used together on a write")   \
     X(BAD_MEMBER_ID, 400,                                                                     \
@@ -150,6 +150,7 @@ struct response {
     /* Value of the Location header (a string constant or from http_alloc()), or NULL for none. */
     const char *location;
     uint64_t revision; /* Revision to send as the ETag, or 0 for none. */
+    const char *etag;  /* Any other ETag (a string from http_alloc()), or NULL for none. */
     /* The content at this URL never changes, so clients may cache it indefinitely. */
     bool is_immutable;
     /* Value of the Content-Security-Policy header (a string constant), or NULL for none. */

@@ -1,6 +1,8 @@
 /*
  * Handles GET of a single key or of all keys with a prefix.
  */
+#include <sys/param.h>
+
 #include "apid/rest/list.h"
 #include "apid/rest/private.h"
 #include "apid/rest/read_response.h"
@@ -39,6 +41,8 @@ static void on_key_read(void *ctx, const struct store_result *result)
 static void on_list_read(void *ctx, const struct store_result *result)
 {
     const struct read_call *read = ctx;
+    const struct api_request *request = &read->call.request;
+    struct list_tag tag = {.form = LIST_TAG_COMPLETE};
     struct ms_kv_list kvs;
     struct list list;
     struct ms_kv kv;
@@ -53,17 +57,25 @@ static void on_list_read(void *ctx, const struct store_result *result)
         call_reject(&read->call, API_ERROR_BUSY);
         return;
     }
-    list_init(&list, read->call.request.limit);
+    list_init(&list, request->limit);
     list.is_truncated = (result->op->flags & MS_OP_RESULT_MORE) != 0;
     while (ms_kv_list_next(&kvs, &kv)) {
         if (!list_add(&list, &kv)) {
             break;
         }
+        tag.revision = MAX(tag.revision, kv.mod_revision);
+        tag.count++;
+    }
+    if (list.is_truncated || request->after != NULL) {
+        tag = (struct list_tag){.form = LIST_TAG_PAGE,
+                                .revision = request->at_revision != 0 ? request->at_revision
+                                                                      : result->op->revision};
     }
     if (list_finish(&list) != MS_OK) {
         call_reject(&read->call, API_ERROR_INTERNAL);
     } else {
-        const struct response response = read_response_for_list(&list);
+        const struct response response = read_response_for_list(
+            request, &list, tag, http_alloc(read->call.exchange, READ_RESPONSE_ETAG_BYTES));
 
         call_respond(&read->call, &response);
     }

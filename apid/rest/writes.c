@@ -5,10 +5,14 @@
  * write is a transaction, whose comparisons implement the request's conditions.
  */
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "apid/rest/list.h"
 #include "apid/rest/patch.h"
 #include "apid/rest/private.h"
+#include "common/node/version.h"
+
+#define COMPARES_MAX 3
 
 struct write_call {
     struct call call;
@@ -19,7 +23,7 @@ struct txn_call {
     struct write_call write;
     struct ms_op txn;
     struct ms_op op; /* The transaction's only operation; not used by PATCH. */
-    struct ms_compare compares[2];
+    struct ms_compare compares[COMPARES_MAX];
 };
 
 /* ---- results --------------------------------------------------------------------------------- */
@@ -81,18 +85,57 @@ static void on_written(void *ctx, const struct store_result *result)
 /* ---- transactions ---------------------------------------------------------------------------- */
 
 /*
+ * Adds the comparisons for If-Match with a tag on a prefix, and returns their number. If no key has
+ * been written since a revision, only a deletion can have changed the number of keys.
+ */
+static size_t add_prefix_compares(const struct call *call, const struct ms_key_range *range,
+                                  struct ms_compare out[static 2])
+{
+    const struct ms_status_page *page = store_status_page(call->rest->store);
+    const struct list_tag *tag = &call->request.if_match_tag;
+    const uint64_t revision = tag->form != LIST_TAG_NONE ? tag->revision : call->request.revision;
+    struct ms_raft_status raft;
+
+    out[0] = (struct ms_compare){.target = MS_COMPARE_MOD,
+                                 .relation = MS_RELATION_LESS,
+                                 .range = *range,
+                                 .number = revision + 1};
+    out[1] = (struct ms_compare){.target = MS_COMPARE_COUNT_AT,
+                                 .relation = MS_RELATION_EQUAL,
+                                 .range = *range,
+                                 .number = revision};
+    switch (tag->form) {
+    case LIST_TAG_COMPLETE:
+        out[1].target = MS_COMPARE_COUNT;
+        out[1].number = tag->count;
+        return 2;
+    case LIST_TAG_PAGE:
+        return 2;
+    case LIST_TAG_NONE:
+        break;
+    }
+    /* A bare revision is often an old mod revision. It must survive a compaction and an upgrade. */
+    out[1].number = MAX(revision, ms_status_get(&page->storaged.compact_revision));
+    return ms_status_page_read(page, false, &raft) == MS_OK &&
+                   raft.cluster_version < MS_CLUSTER_VERSION_5
+               ? 1
+               : 2;
+}
+
+/*
  * Converts the request's If-Match or If-None-Match header to transaction comparisons, and returns
  * the number of comparisons. For a single key, the headers follow RFC 9110 13.1. For a prefix, they
  * mean:
  *
  *   If-None-Match: *   no key has the prefix
  *   If-Match: *        at least one key has the prefix
- *   If-Match: "N"      at least one key has the prefix, and none was modified after revision N
+ *   If-Match: "N"      at least one key has the prefix, and none was written or deleted after N
+ *   If-Match: TAG      the keys are as they were in the listing with this ETag
  */
-static size_t add_compares(const struct api_request *request, const struct ms_key_range *range,
-                           struct ms_compare out[2])
+static size_t add_compares(const struct call *call, const struct ms_key_range *range,
+                           struct ms_compare out[static COMPARES_MAX])
 {
-    const bool is_single_key = ms_key_range_is_single(range);
+    const struct api_request *request = &call->request;
 
     out[0] = (struct ms_compare){
         .target = MS_COMPARE_VERSION, .relation = MS_RELATION_GREATER, .range = *range};
@@ -105,11 +148,16 @@ static size_t add_compares(const struct api_request *request, const struct ms_ke
     case MS_CONDITION_PRESENT:
         return 1;
     case MS_CONDITION_MOD_REVISION:
-        out[1] =
-            (struct ms_compare){.target = MS_COMPARE_MOD,
-                                .relation = is_single_key ? MS_RELATION_EQUAL : MS_RELATION_LESS,
-                                .range = *range,
-                                .number = request->revision + (is_single_key ? 0 : 1)};
+        if (request->if_match_tag.form != LIST_TAG_NONE) {
+            return add_prefix_compares(call, range, out);
+        }
+        if (!ms_key_range_is_single(range)) {
+            return 1 + add_prefix_compares(call, range, out + 1);
+        }
+        out[1] = (struct ms_compare){.target = MS_COMPARE_MOD,
+                                     .relation = MS_RELATION_EQUAL,
+                                     .range = *range,
+                                     .number = request->revision};
         return 2;
     }
     return 0;
@@ -175,7 +223,7 @@ static void start_txn(const struct call *call)
     prepare_op(call, &range, &txn->op);
     txn->txn = (struct ms_op){.kind = MS_OP_TXN,
                               .txn = {.compares = txn->compares,
-                                      .compare_count = add_compares(request, &range, txn->compares),
+                                      .compare_count = add_compares(call, &range, txn->compares),
                                       .success = {.ops = &txn->op, .count = 1}}};
     if (request->kind == API_PATCH && !prepare_patch(txn)) {
         return;

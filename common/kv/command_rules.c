@@ -39,6 +39,11 @@ static uint32_t version_of_op(const struct ms_command *command, struct ms_op_tre
     if (ms_op_decode(command->body, command->body_bytes, scratch) != MS_OK) {
         return MS_COMMAND_VERSION_UNKNOWN;
     }
+    for (size_t i = 0; i < scratch->compare_count; i++) {
+        if (scratch->compares[i].target >= MS_COMPARE_COUNT) {
+            return MS_CLUSTER_VERSION_5;
+        }
+    }
     return ms_op_exceeds_default_limits(scratch->ops) ? MS_CLUSTER_VERSION_2 : MS_CLUSTER_VERSION_1;
 }
 

@@ -58,6 +58,9 @@ static bool compare_holds(const struct ms_compare *compare, const struct ms_kv *
         return number_holds(compare, kv == NULL ? 0 : kv->mod_revision);
     case MS_COMPARE_LEASE:
         return number_holds(compare, kv == NULL ? 0 : kv->lease);
+    case MS_COMPARE_COUNT:
+    case MS_COMPARE_COUNT_AT:
+        return false;
     case MS_COMPARE_VALUE:
         break;
     }
@@ -117,12 +120,54 @@ static int read_compare(const struct ms_kv_reader *kv_reader, bool *any,
     return rc;
 }
 
+static bool count_key(void *ctx, const struct ms_kv *kv)
+{
+    (void)kv;
+    ++*(uint64_t *)ctx;
+    return true;
+}
+
+static int count_keys(const struct ms_kv_reader *kv_reader, const struct ms_key_range *range,
+                      uint64_t revision, uint64_t *count)
+{
+    struct ms_scan bounds;
+
+    *count = 0;
+    if (!ms_range_bounds(range, &bounds)) {
+        return MS_OK;
+    }
+    bounds.revision = revision;
+    bounds.keys_only = true;
+    return kv_reader->walk(kv_reader->ctx, &bounds, count_key, count);
+}
+
+static int compare_count(const struct ms_kv_reader *kv_reader, struct ms_compare compare,
+                         bool *holds)
+{
+    struct ms_store_meta meta;
+    uint64_t count;
+
+    *holds = false;
+    if (compare.target == MS_COMPARE_COUNT_AT) {
+        MS_TRY(kv_reader->meta(kv_reader->ctx, &meta));
+        if (compare.number < meta.compact_revision) {
+            return MS_OK;
+        }
+        MS_TRY(count_keys(kv_reader, &compare.range,
+                          compare.number < meta.revision ? compare.number : 0, &compare.number));
+    }
+    MS_TRY(count_keys(kv_reader, &compare.range, 0, &count));
+    *holds = number_holds(&compare, count);
+    return MS_OK;
+}
+
 int ms_compare_read(const struct ms_kv_reader *kv_reader, const struct ms_compare *compare,
                     bool *holds)
 {
     bool any = false;
 
-    return read_compare(kv_reader, &any, compare, holds);
+    return compare->target >= MS_COMPARE_COUNT ? compare_count(kv_reader, *compare, holds)
+                                               : read_compare(kv_reader, &any, compare, holds);
 }
 
 /* ---- operations ----------------------------------------------------------------------------- */

@@ -276,6 +276,9 @@ static inline bool reference_holds_for(struct reference *reference,
     case MS_COMPARE_LEASE:
         number = of->lease;
         break;
+    case MS_COMPARE_COUNT:
+    case MS_COMPARE_COUNT_AT:
+        abort(); /* The generator of transactions uses only the targets of etcd. */
     case MS_COMPARE_VALUE:
         if (version != NULL) {
             struct ms_kv kv = reference_kv(reference, key, version);
