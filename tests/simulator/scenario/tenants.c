@@ -37,7 +37,8 @@ static struct tenant {
     unsigned quota_leases;
     pthread_t thread;
     uint64_t random;
-    int64_t lease; /* The last one that it has asked for. */
+    int64_t lease;     /* The last one that it has asked for. */
+    int64_t owns_from; /* Earlier leases may be those of a plain user, which anybody can use. */
     bool exists;
 } tenants[TENANTS] = {
     [GREEDY] = {.name = "greedy",
@@ -187,6 +188,7 @@ static void grant(struct tenant *self, struct client *client)
 static void try_the_others(struct tenant *self, struct client *client)
 {
     const struct tenant *other = &tenants[self == &tenants[GREEDY] ? MODEST : GREEDY];
+    const int64_t foreign = other->lease;
     const struct v3_lease_time_to_live_response *lease;
     const struct v3_lease_leases_response *list;
     const struct v3_tenants_response *names;
@@ -196,8 +198,9 @@ static void try_the_others(struct tenant *self, struct client *client)
                         &(struct v3_range_request){.key = ms_bytes_of_text(other->prefix)}) == NULL,
                "a tenant reads a foreign key");
     check_that(invoke(client, V3_CALL_PUT,
-                      &(struct v3_put_request){.key = draw_key(self, key),
-                                               .lease = other->lease}) != MS_OK,
+                      &(struct v3_put_request){.key = draw_key(self, key), .lease = foreign}) !=
+                       MS_OK ||
+                   foreign < other->owns_from,
                "a tenant uses a foreign lease");
     names = rpc_call(client, V3_CALL_TENANTS, &(struct v3_tenants_request){0});
     for (size_t i = 0; names != NULL && i < names->tenants.count; i++) {
@@ -205,8 +208,9 @@ static void try_the_others(struct tenant *self, struct client *client)
                    "a tenant sees a foreign name");
     }
     lease = rpc_call(client, V3_CALL_LEASE_TIME_TO_LIVE,
-                     &(struct v3_lease_time_to_live_request){.id = other->lease});
-    check_that(lease == NULL || lease->ttl == -1, "a tenant sees a foreign lease");
+                     &(struct v3_lease_time_to_live_request){.id = foreign});
+    check_that(lease == NULL || lease->ttl == -1 || foreign < other->owns_from,
+               "a tenant sees a foreign lease");
     if (self == &tenants[MODEST]) {
         /* Between its removal and its return, the other one is a plain user and sees more. */
         list = rpc_call(client, V3_CALL_LEASE_LEASES, &(struct v3_lease_leases_request){});
@@ -294,8 +298,10 @@ bool tenants_remove(struct step *step)
         return false;
     }
     rpc_init(&root, step->hosts, "root");
+    self->owns_from = INT64_MAX;
     rc = invoke(&root, V3_CALL_ROLE_DELETE,
                 &(struct v3_auth_role_delete_request){.role = ms_bytes_of_text(self->name)});
+    self->owns_from = self->lease + 1;
     self->exists = false;
     client_fini(&root);
     return rc == MS_OK;
