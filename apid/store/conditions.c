@@ -137,7 +137,7 @@ const char *store_gate_reason(struct store *store, uint32_t call)
 
     return reason == GATE_OPEN      ? NULL
            : reason == GATE_REMOVED ? "this member was removed from the cluster"
-           : reason == GATE_SEEDING ? GATE_SEEDING_TEXT
+           : reason == GATE_SEEDING ? MS_OUTAGE_SEEDING_TEXT
                                     : ms_outage_text(store_outage(store));
 }
 

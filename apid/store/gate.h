@@ -10,8 +10,6 @@
 
 #include <stdint.h>
 
-#define GATE_SEEDING_TEXT "this standby does not have a complete copy of the keys yet"
-
 /* The kinds of call. A call can be of several kinds. */
 enum gate_call {
     GATE_PROBE = 1 << 0,        /* reveals nothing that authentication protects */

@@ -16,6 +16,7 @@ int ms_err_set(struct ms_err *err, int status, int sys_errno, const char *format
     }
     err->status = status;
     err->sys_errno = sys_errno;
+    err->reason = 0;
     va_start(args, format);
     written = vsnprintf(err->text, sizeof(err->text), format, args);
     va_end(args);
@@ -34,6 +35,19 @@ int ms_err_set(struct ms_err *err, int status, int sys_errno, const char *format
         (void)snprintf(err->text + used_bytes, sizeof(err->text) - used_bytes, ": errno %d",
                        sys_errno);
     }
+    return status;
+}
+
+int ms_err_reword(struct ms_err *err, int status, const char *format, ...)
+{
+    char text[MS_ERR_TEXT_BYTES] = "";
+    va_list args;
+
+    va_start(args, format);
+    (void)vsnprintf(text, sizeof(text), format, args);
+    va_end(args);
+    memcpy(err->text, text, sizeof(text));
+    err->status = status;
     return status;
 }
 

@@ -63,6 +63,7 @@ enum ms_status {
 struct ms_err {
     int status;    /* enum ms_status */
     int sys_errno; /* errno of the failed system call, or 0 */
+    int reason;    /* enum v3_error if a server has rejected a request, or else 0 */
     char text[MS_ERR_TEXT_BYTES];
 };
 
@@ -72,6 +73,13 @@ struct ms_err {
  */
 int ms_err_set(struct ms_err *err, int status, int sys_errno, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
+
+/*
+ * Replaces the status and the text of the error in *err, keeps its reason, and returns the status.
+ * The arguments may include err->text.
+ */
+int ms_err_reword(struct ms_err *err, int status, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
 
 /* Returns a static description of a status code, or "unknown status". Never returns NULL. */
 const char *ms_status_text(int status);

@@ -11,6 +11,7 @@
 #define METASTORE_COMMON_NODE_OUTAGE_H
 
 #define MS_OUTAGE_SUPERSEDED_TEXT "another cluster has taken over from this one; connect to it"
+#define MS_OUTAGE_SEEDING_TEXT    "this standby does not have a complete copy of the keys yet"
 
 /*
  * X(enumerator, name, description)

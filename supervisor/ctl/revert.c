@@ -239,13 +239,11 @@ static int try_writes(struct revert *revert, struct ms_err *err)
     char spare[MS_DECIMAL_SIZE_BYTES];
     const int rc = revert_apply_try(plan, err);
 
-    if (rc != MS_OK && plan->backup_fd < 0 && message_error_has(err, "would exceed its quota")) {
-        const struct ms_err why = *err;
-
-        return ms_err_set(err, rc, 0,
-                          "%.320s; or take a backup, compact the history, and use revert or "
-                          "undelete with --from-backup and --to-revision %" PRIu64,
-                          why.text, plan->target);
+    if (rc != MS_OK && plan->backup_fd < 0 && err->reason == V3_ERROR_NO_SPACE) {
+        return ms_err_reword(err, rc,
+                             "%.320s; or take a backup, compact the history, and use revert or "
+                             "undelete with --from-backup and --to-revision %" PRIu64,
+                             err->text, plan->target);
     }
     MS_TRY(rc);
     if (revert_apply_loses_history(plan)) {

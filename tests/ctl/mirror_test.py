@@ -239,6 +239,12 @@ class History(MirrorCase):
             self.assert_intact()
             self.assert_mirrored()
 
+    def test_a_value_that_is_too_large_ends_the_mirror_whatever_its_key(self):
+        self.start_pair("--max-request-bytes=64K")
+        mirror = self.follow()
+        self.at_source("put", "/namespaces/corrupt", stdin="x" * 200000)
+        self.assertEqual(mirror.status(), FAILED)
+
     def test_an_unfinished_seed_deletes_no_key_that_the_source_has(self):
         self.start_pair("--max-request-bytes=1100000")
         self.at_source("put", "/k", "old")

@@ -9,11 +9,30 @@ import {session} from './session.js';
 /** Longer than the node's default request timeout, so that the node's own error arrives first. */
 const DEADLINE_MS = 15000;
 
-/** The node responded with an error. */
+/** How the errors begin that the console acts on. Nothing else may decide by an error's text. */
+const KINDS = Object.entries({
+    compacted: ['required revision has been compacted'],
+    denied: ['permission denied'],
+    exists: ['user name already exists', 'role name already exists'],
+    invalidToken: ['invalid auth token'],
+    noCredentials: ['user name is empty'],
+    noLease: ['requested lease not found'],
+    noQuorum: ['no leader', 'request timed out'],
+    wrongPassword: ['authentication failed'],
+});
+
+/** @type {(text: string) => string} */
+const withoutSender = (text) => text.replace(/^etcdserver: (mvcc: )?/, '');
+
+/** @type {(text: string) => string | undefined} */
+const kindOf = (text) =>
+    KINDS.find(([, starts]) => starts.some((start) => withoutSender(text).startsWith(start)))?.[0];
+
+/** The node responded with an error. Its `kind` is one of KINDS, or undefined. */
 export class ServerError extends Error {
     constructor(text) {
-        super(`Server error: ${text.replace(/^etcdserver: (mvcc: )?/, '')}.`);
-        this.isCompacted = text.includes('compacted');
+        super(`Server error: ${withoutSender(text)}.`);
+        this.kind = kindOf(text);
     }
 
     /** The message for a failed read. */
@@ -46,11 +65,11 @@ class DeniedError extends ServerError {
 class TokenError extends ServerError {}
 
 function errorOf(text, path, token) {
-    if (text.includes('permission denied')) {
+    if (kindOf(text) === 'denied') {
         session.dispatchEvent(new Event('denied'));
         return new DeniedError(path);
     }
-    const needsLogin = text.includes(token ? 'invalid auth token' : 'user name is empty');
+    const needsLogin = kindOf(text) === (token ? 'invalidToken' : 'noCredentials');
 
     return needsLogin ? new TokenError(text) : new ServerError(text);
 }
@@ -151,11 +170,10 @@ export async function authenticate(name, password) {
 
         return (await response.json().catch(rethrow)).token;
     } catch (error) {
-        if (error.message.includes('authentication failed')) {
+        if (error.kind === 'wrongPassword') {
             throw new Error('The user name or the password is wrong.');
         }
-        const summary =
-            /no leader|timed out/.test(error.message) && await summaryWithPassword(name, password);
+        const summary = error.kind === 'noQuorum' && await summaryWithPassword(name, password);
 
         if (!summary) throw error;
         throw new Error(`This node needs a quorum to log you in. Cluster health: ${summary}.`);

@@ -38,7 +38,7 @@ function adviceOf({prefix, target, isUndo}) {
 /** @type {(error: any, request: Request) => Error} */
 function explain(error, request) {
     if (error instanceof TooLargeError) return new Error(`${error.message} ${adviceOf(request)}`);
-    return error.isCompacted
+    return error.kind === 'compacted'
         ? new Error(`Revision ${count(request.target)} has been compacted. ` +
             'To take the old values from a backup, use metastorectl revert --from-backup.')
         : error;

@@ -245,7 +245,7 @@ export async function previous({key, revision, number}, signal) {
     try {
         return await get(key, signal, revision - 1);
     } catch (error) {
-        if (error.isCompacted) return null;
+        if (error.kind === 'compacted') return null;
         throw error;
     }
 }
@@ -302,7 +302,7 @@ export async function swap(name, base, wanted) {
         success: [write, read],
         failure: [read],
     }).catch((error) => {
-        throw error.message.includes('lease not found') ? new LeaseEndedError(wanted.lease) : error;
+        throw error.kind === 'noLease' ? new LeaseEndedError(wanted.lease) : error;
     });
 
     return {succeeded, current: versionOf(responses.at(-1).response_range.kvs?.[0])};

@@ -251,7 +251,7 @@ class Users {
         /* The node does not say whether root has a password, and checks none until it is enabled. */
         const password = passwordFields();
         const addIfMissing = (path, request) => call(path, request).catch((error) => {
-            if (!error.message?.includes('already exists')) throw error;
+            if (error.kind !== 'exists') throw error;
         });
 
         this.#ask({

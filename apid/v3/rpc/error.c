@@ -1,37 +1,6 @@
 #include "apid/v3/rpc/error.h"
 
-#include <assert.h>
-
 #include "common/kv/result_code.h"
-
-static const struct {
-    enum v3_code code;
-    const char *text;
-} errors[] = {[V3_ERROR_NONE] = {V3_OK, ""},
-#define ROW(name, error_code, error_text) \
-    [V3_ERROR_##name] = {.code = V3_##error_code, .text = (error_text)},
-              V3_ERROR_LIST(ROW)
-#undef ROW
-};
-
-enum v3_code v3_error_code(enum v3_error error)
-{
-    assert(error < sizeof(errors) / sizeof(errors[0]));
-    return errors[error].code;
-}
-
-const char *v3_error_text(enum v3_error error)
-{
-    assert(error < sizeof(errors) / sizeof(errors[0]));
-    return errors[error].text;
-}
-
-bool v3_error_causes_resend(enum v3_error error)
-{
-    return error == V3_ERROR_DEADLINE || error == V3_ERROR_LEARNER ||
-           error == V3_ERROR_NO_CREDENTIALS || error == V3_ERROR_INVALID_TOKEN ||
-           error == V3_ERROR_LOGIN_ENDED || error == V3_ERROR_NO_LEADER || error == V3_ERROR_BUSY;
-}
 
 int v3_http_status(enum v3_code code)
 {

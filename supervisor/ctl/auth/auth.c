@@ -120,11 +120,11 @@ int ctl_auth_enable(struct command_context *ctx, struct ms_err *err)
 {
     const int rc = enable(ctx, err);
 
-    if (rc == MS_EINVAL && message_error_has(err, "root user does not exist")) {
+    if (rc == MS_EINVAL && err->reason == V3_ERROR_NO_ROOT_USER) {
         return ms_err_set(err, rc, 0,
                           "root user does not exist; create it with 'metastorectl user add root'");
     }
-    if (rc == MS_EINVAL && message_error_has(err, "does not have root role")) {
+    if (rc == MS_EINVAL && err->reason == V3_ERROR_NO_ROOT_ROLE) {
         MS_TRY(grant_root_role(&ctx->client, err));
         return enable(ctx, err);
     }
@@ -153,7 +153,7 @@ static int try_password(struct client *client, bool *is_accepted, struct ms_err 
         const int rc = client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_MEMBER_LIST, &request, err);
 
         *is_accepted = rc == MS_OK;
-        if (rc == MS_OK || !message_error_has(err, "authentication failed")) {
+        if (rc == MS_OK || err->reason != V3_ERROR_WRONG_PASSWORD) {
             return rc;
         }
         /* A member that has just joined or been restored gets its tag a moment later. */
@@ -212,11 +212,11 @@ static int write_record(struct client *client, struct ms_bytes old, struct ms_by
                                : grant_root_role(client, err);
 
     /* Another node may be doing the same. */
-    if (rc == MS_OK || message_error_has(err, "not granted")) {
+    if (rc == MS_OK || err->reason == V3_ERROR_PERMISSION_NOT_GRANTED) {
         rc = client_invoke(client, CLIENT_IDEMPOTENT, V3_CALL_ROLE_GRANT_PERMISSION, &grant, err);
     }
     /* Otherwise a pod would stay out of the Service through which the alarm is cleared. */
-    if (rc == MS_EINVAL && message_error_has(err, "corrupt")) {
+    if (rc == MS_EINVAL && err->reason == V3_ERROR_CORRUPT) {
         (void)fprintf(stderr, "warning: cannot record the password: %s\n", err->text);
         return MS_OK;
     }

@@ -204,7 +204,7 @@ out:
     if (rc != MS_OK) {
         grpc_end(started);
     }
-    client->has_reached_node |= rc != MS_EUNAVAILABLE || message_error_has(err, "leader changed");
+    client->has_reached_node |= rc != MS_EUNAVAILABLE || err->reason == V3_ERROR_LEADER_CHANGED;
     if (rc == MS_EAGAIN || rc == MS_EUNAVAILABLE) {
         /* The node may be unreachable, so the next call must not reuse the connection. */
         grpc_disconnect(client->channel);
@@ -281,7 +281,7 @@ static int log_in(struct client *client, enum client_call kind, const struct con
         return keep_password(client, err);
     }
     rc = request_token(client, kind, wait, err);
-    if (rc == MS_EINVAL && message_error_has(err, "authentication failed") &&
+    if (rc == MS_EINVAL && err->reason == V3_ERROR_WRONG_PASSWORD &&
         client->options.other_password != NULL) {
         const struct client_options first = client->options;
 
@@ -292,15 +292,14 @@ static int log_in(struct client *client, enum client_call kind, const struct con
             client->options = first;
         }
     }
-    if (rc == MS_EINVAL && message_error_has(err, "authentication is not enabled")) {
+    if (rc == MS_EINVAL && err->reason == V3_ERROR_NO_AUTH) {
         rc = MS_OK;
     }
     /* A command can log in to two clusters, so the error must say which of them it came from. */
-    if (rc == MS_EINVAL && message_error_has(err, "authentication failed")) {
-        const struct ms_err why = *err;
-
-        (void)ms_err_set(err, rc, 0, "%s rejected the login of %s: %s",
-                         client->endpoints[client->current], client->options.user_option, why.text);
+    if (rc == MS_EINVAL && err->reason == V3_ERROR_WRONG_PASSWORD) {
+        (void)ms_err_reword(err, rc, "%s rejected the login of %s: %s",
+                            client->endpoints[client->current], client->options.user_option,
+                            err->text);
     }
     client->needs_login = rc != MS_OK;
     return rc;
@@ -309,15 +308,15 @@ static int log_in(struct client *client, enum client_call kind, const struct con
 bool client_handle_denial(struct client *client, struct ms_err *err)
 {
     if (client->options.user == NULL) {
-        if (client->advertiser != 0 && message_error_has(err, "user name is empty")) {
+        if (client->advertiser != 0 && err->reason == V3_ERROR_NO_CREDENTIALS) {
             (void)introduction_reject(client->endpoints[client->current], err);
-        } else if (message_error_has(err, "user name is empty")) {
-            (void)ms_err_set(err, MS_EPERM, 0, "%s requires authentication; specify a user with %s",
-                             client->endpoints[client->current], client->options.user_option);
+        } else if (err->reason == V3_ERROR_NO_CREDENTIALS) {
+            (void)ms_err_reword(err, MS_EPERM, "%s requires authentication; specify a user with %s",
+                                client->endpoints[client->current], client->options.user_option);
         }
         return false;
     }
-    client->needs_login |= client->token == NULL || !message_error_has(err, "permission denied");
+    client->needs_login |= client->token == NULL || err->reason != V3_ERROR_PERMISSION_DENIED;
     return client->needs_login;
 }
 
@@ -359,8 +358,7 @@ static int call_node(struct client *client, const struct call *call,
     } while (rc == MS_EPERM && client_handle_denial(client, err) &&
              ++attempts < TOKEN_ATTEMPTS_MAX);
     /* A superseded cluster rejects reads of keys, but its nodes are working. */
-    if (rc == MS_EUNAVAILABLE && call == probe_of(client) &&
-        message_error_has(err, MS_OUTAGE_SUPERSEDED_TEXT)) {
+    if (rc == MS_EUNAVAILABLE && call == probe_of(client) && err->reason == V3_ERROR_SUPERSEDED) {
         rc = MS_OK;
     }
     client->endpoint_verified |= rc == MS_OK && call->kind != CLIENT_LOCAL;
@@ -378,7 +376,7 @@ static int verify_endpoint(struct client *client, const struct call *call,
      * check, it forwards the change to the leader.
      */
     if (rc == MS_EUNAVAILABLE && call->method == V3_CALL_CHANGE_MEMBER &&
-        message_error_has(err, "not supported for learner")) {
+        err->reason == V3_ERROR_LEARNER) {
         return MS_OK;
     }
     /*
@@ -444,15 +442,19 @@ static int try_endpoints(struct client *client, const struct call *call, uint64_
         struct ms_err why;
         const int rc = try_endpoint(client, call, attempt_ms, deadline, &why);
 
+        if (rc == MS_OK) {
+            return MS_OK;
+        }
+        *err = why;
         if (rc != MS_EUNAVAILABLE && rc != MS_ETIMEDOUT) {
-            return rc == MS_OK ? MS_OK : ms_err_set(err, rc, 0, "%s", why.text);
+            return err->status = rc;
         }
         client_next_endpoint(client);
         if (rc == MS_ETIMEDOUT) {
-            return ms_err_set(err, rc, 0, "the write may or may not have been applied: %s: %s",
-                              endpoint, why.text);
+            return ms_err_reword(err, rc, "the write may or may not have been applied: %s: %s",
+                                 endpoint, why.text);
         }
-        (void)ms_err_set(err, rc, 0, "%s%s%s: %s", all.text, i > 0 ? "; " : "", endpoint, why.text);
+        (void)ms_err_reword(err, rc, "%s%s%s: %s", all.text, i > 0 ? "; " : "", endpoint, why.text);
         all = *err;
     }
     return MS_EUNAVAILABLE;

@@ -22,7 +22,7 @@ int client_history_extend(struct client_history *history, struct ms_err *err)
     const int rc = client_invoke(history->client, CLIENT_IDEMPOTENT, V3_CALL_RANGE, &request, err);
     char shown[200];
 
-    if (rc != MS_OK && message_error_has(err, "permission denied") && history->keys.is_prefix) {
+    if (rc != MS_OK && err->reason == V3_ERROR_PERMISSION_DENIED && history->keys.is_prefix) {
         /* Without an operand, the commands cover all keys, which few users may read. */
         return history->keys.prefix.len_bytes == 0
                    ? ms_err_set(err, rc, 0,

@@ -10,57 +10,6 @@
 #include "common/base/base64.h"
 #include "common/v3/proto.h"
 
-/* The gRPC status codes that a server uses to reject a request. */
-enum code {
-    CODE_INVALID_ARGUMENT = 3,
-    CODE_NOT_FOUND = 5,
-    CODE_PERMISSION_DENIED = 7,
-    CODE_RESOURCE_EXHAUSTED = 8,
-    CODE_FAILED_PRECONDITION = 9,
-    CODE_OUT_OF_RANGE = 11,
-    CODE_UNIMPLEMENTED = 12,
-    CODE_UNAVAILABLE = 14,
-    CODE_DATA_LOSS = 15,
-    CODE_UNAUTHENTICATED = 16,
-};
-
-/*
- * Maps server errors to status codes. The first matching row applies. For an error that matches no
- * row, the outcome of the request is unknown.
- */
-static const struct {
-    const char *server_text;
-    enum code code;
-    int status;
-} rejections[] = {
-    {"no leader", CODE_UNAVAILABLE, MS_EDROPPED},
-    {"not supported for learner", CODE_UNAVAILABLE, MS_EDROPPED},
-    {"too many requests", CODE_RESOURCE_EXHAUSTED, MS_EDROPPED},
-    {"response is too large", CODE_RESOURCE_EXHAUSTED, MS_ERANGE},
-    {"larger than max", CODE_RESOURCE_EXHAUSTED, MS_ERANGE},
-    {"request is too large", CODE_INVALID_ARGUMENT, MS_ERANGE},
-    {"compacted", CODE_OUT_OF_RANGE, MS_ECOMPACTED},
-    {"lease not found", CODE_NOT_FOUND, MS_ENOENT},
-    {"lease already exists", CODE_FAILED_PRECONDITION, MS_EEXIST},
-    {"name not found", CODE_FAILED_PRECONDITION, MS_ENOENT},
-    {"name already exists", CODE_FAILED_PRECONDITION, MS_EEXIST},
-    {"tenant not found", CODE_FAILED_PRECONDITION, MS_ENOENT},
-    {"tenant already exists", CODE_FAILED_PRECONDITION, MS_EEXIST},
-    {"tenant is suspended", CODE_UNAVAILABLE, MS_EDROPPED},
-    {"mirror is fenced", CODE_FAILED_PRECONDITION, MS_EPEER},
-    {"user name is empty", CODE_INVALID_ARGUMENT, MS_EPERM},
-    {"revision of auth store", CODE_INVALID_ARGUMENT, MS_EPERM},
-    {"", CODE_PERMISSION_DENIED, MS_EPERM},
-    {"", CODE_UNAUTHENTICATED, MS_EPERM},
-    {"", CODE_INVALID_ARGUMENT, MS_EINVAL},
-    {"", CODE_NOT_FOUND, MS_EINVAL},
-    {"", CODE_RESOURCE_EXHAUSTED, MS_EINVAL},
-    {"", CODE_FAILED_PRECONDITION, MS_EINVAL},
-    {"", CODE_OUT_OF_RANGE, MS_EINVAL},
-    {"", CODE_UNIMPLEMENTED, MS_EVERSION},
-    {"", CODE_DATA_LOSS, MS_EINVAL},
-};
-
 #define QUOTE_BYTES_MAX 240
 
 /* Limit on the memory for the structs of one message. */
@@ -200,38 +149,29 @@ void message_unescape(struct ms_bytes text, char *dst, size_t capacity_bytes)
 
 int message_status(uint64_t code, const char *server_text, struct ms_err *err)
 {
-    for (size_t i = 0; i < sizeof(rejections) / sizeof(rejections[0]); i++) {
-        if (rejections[i].code == code && strstr(server_text, rejections[i].server_text) != NULL) {
-            return message_quote(ms_bytes_of_text(server_text), rejections[i].status, err);
-        }
-    }
-    return message_quote(ms_bytes_of_text(server_text), MS_EUNAVAILABLE, err);
+    const enum v3_error error = v3_error_find(code, server_text);
+
+    (void)message_quote(ms_bytes_of_text(server_text), v3_error_status(code, error), err);
+    err->reason = (int)error;
+    return err->status;
 }
 
 int message_parse_cancel(struct ms_bytes reason, struct ms_err *err)
 {
     static const char separator[] = " desc = ";
-    static const char *const access_errors[] = {"permission denied", "user name is empty",
-                                                "invalid auth token", "revision of auth store"};
     char text[MS_ERR_TEXT_BYTES];
     const char *description;
-    int status = MS_EINVAL;
 
+    if (reason.len_bytes == 0) {
+        return ms_err_set(err, MS_EINVAL, 0, "the watch was canceled");
+    }
     (void)snprintf(text, sizeof(text), "%.*s", (int)MIN(reason.len_bytes, sizeof(text)),
                    ms_bytes_chars(reason));
     description = strstr(text, separator);
-    if (reason.len_bytes == 0) {
-        return ms_err_set(err, status, 0, "the watch was canceled");
-    }
-    for (size_t i = 0; i < sizeof(access_errors) / sizeof(access_errors[0]); i++) {
-        status = strstr(text, access_errors[i]) != NULL ? MS_EPERM : status;
-    }
-    return message_quote(
-        ms_bytes_of_text(description != NULL ? description + strlen(separator) : text), status,
-        err);
-}
-
-bool message_error_has(const struct ms_err *err, const char *text)
-{
-    return strstr(err->text, text) != NULL;
+    /* The reason has no code. This one tells an invalid token from a login that has ended. */
+    (void)message_status(V3_UNAUTHENTICATED,
+                         description != NULL ? description + strlen(separator) : text, err);
+    err->status =
+        v3_error_status(v3_error_code(err->reason), err->reason) == MS_EPERM ? MS_EPERM : MS_EINVAL;
+    return err->status;
 }

@@ -14,6 +14,7 @@
 
 #include "common/base/err.h"
 #include "common/v3/arena.h"
+#include "common/v3/error.h"
 #include "common/v3/messages.h"
 #include "common/v3/schema.h"
 
@@ -66,7 +67,8 @@ json_t *message_number(uint64_t number);
 json_t *message_with(json_t *object, const char *name, json_t *value);
 
 /*
- * Stores the text of a gRPC error in err, and maps the error to one of these statuses:
+ * Stores a gRPC error in err, with its enum v3_error as the reason. No other function may decide by
+ * a server's text. Returns one of these statuses:
  *
  *   MS_EDROPPED      Not applied. Safe to retry on any node.
  *   MS_EUNAVAILABLE  The node is unavailable. Outcome unknown.
@@ -89,12 +91,6 @@ void message_unescape(struct ms_bytes text, char *dst, size_t capacity_bytes);
  * failed or permission was denied, and MS_EINVAL otherwise.
  */
 int message_parse_cancel(struct ms_bytes reason, struct ms_err *err);
-
-/*
- * Returns true if the server's message in err contains `text`. etcd uses the same code for many
- * errors, so only their messages tell them apart.
- */
-bool message_error_has(const struct ms_err *err, const char *text);
 
 /*
  * Stores a server's message in err, truncated and with unprintable bytes replaced. Returns status.

@@ -23,22 +23,20 @@
 
 int client_trial_blame(struct ms_bytes key, uint64_t line, struct ms_err *err)
 {
-    const struct ms_err why = *err;
     char place[32] = "";
     char shown[100];
 
     if (line != 0) {
         (void)snprintf(place, sizeof(place), "line %" PRIu64 ": ", line);
     }
-    return ms_err_set(err, why.status, 0, "%scannot write the key %s%s: %s", place,
-                      ms_ascii_copy(shown, sizeof(shown), key, '?'),
-                      key.len_bytes >= sizeof(shown) ? "..." : "", why.text);
+    return ms_err_reword(err, err->status, "%scannot write the key %s%s: %s", place,
+                         ms_ascii_copy(shown, sizeof(shown), key, '?'),
+                         key.len_bytes >= sizeof(shown) ? "..." : "", err->text);
 }
 
 bool client_txn_is_too_large(int status, const struct ms_err *err)
 {
-    return status == MS_ERANGE ||
-           (status == MS_EINVAL && message_error_has(err, "too many operations"));
+    return status == MS_ERANGE || (status == MS_EINVAL && err->reason == V3_ERROR_TOO_MANY_OPS);
 }
 
 /* ---- space ---- */
@@ -144,6 +142,7 @@ static int add_space(struct client_trial *trial, const struct client_trial_write
                      "the database would exceed its quota or capacity of %" PRIu64
                      " bytes, of which it uses %" PRIu64 "; free some space, or raise the limit",
                      trial->quota_bytes, trial->used_bytes);
+    trial->overflow.reason = V3_ERROR_NO_SPACE;
     (void)client_trial_blame(key, write->line, &trial->overflow);
     if (compacts_for_space(trial)) {
         return MS_OK;
@@ -220,9 +219,8 @@ static int try_writes(const struct client_trial *trial, const struct client_tria
 {
     const int rc = send_txn(trial, writes, count, zeros, err);
 
-    if (rc == MS_OK ||
-        (!client_txn_is_too_large(rc, err) && !message_error_has(err, "key is longer") &&
-         !message_error_has(err, "permission denied"))) {
+    if (rc == MS_OK || (!client_txn_is_too_large(rc, err) && err->reason != V3_ERROR_KEY_TOO_LONG &&
+                        err->reason != V3_ERROR_PERMISSION_DENIED)) {
         return rc;
     }
     if (count > 1) {

@@ -255,10 +255,10 @@ static int identify(const struct copy_source *source, struct ms_err *err)
     const struct client *client = source->client;
     const int rc = read_identity(source, err);
 
-    return rc == MS_EPERM && message_error_has(err, "permission denied")
-               ? ms_err_set(err, rc, 0,
-                            "permission denied: the user of the source %s needs the root role",
-                            client->endpoints[client->current])
+    return rc == MS_EPERM && err->reason == V3_ERROR_PERMISSION_DENIED
+               ? ms_err_reword(err, rc,
+                               "permission denied: the user of the source %s needs the root role",
+                               client->endpoints[client->current])
                : rc;
 }
 

@@ -320,7 +320,7 @@ static int attempt(struct follower *follower, bool is_once, struct ms_err *err)
     int rc = follow(follower, is_once, err);
 
     /* A read at the standby's revision can meet a restored source before a heartbeat does. */
-    if (rc == MS_EINVAL && message_error_has(err, "is a future revision")) {
+    if (rc == MS_EINVAL && err->reason == V3_ERROR_FUTURE_REVISION) {
         rc = ms_err_set(err, MS_ECORRUPT, 0, "it is at a later revision than the source");
     }
     return rc == MS_ECORRUPT ? copy_attach_diverge(&follower->attachment, err) : rc;
@@ -355,8 +355,7 @@ int follower_check_unchanged(struct follower *follower, struct ms_err *err)
  */
 static bool is_token_error(int status, const struct ms_err *err)
 {
-    return status == MS_EPERM &&
-           (message_error_has(err, "auth token") || message_error_has(err, "auth store"));
+    return status == MS_EPERM && v3_error_remedy(err->reason) == V3_REMEDY_LOG_IN;
 }
 
 /* Returns true if an error is likely to pass soon. With --once, only such errors are retried. */
@@ -370,13 +369,7 @@ static bool is_transient(int status, const struct ms_err *err)
 static bool is_permanent(int status, const struct ms_err *err)
 {
     if (status == MS_EINVAL) {
-        /*
-         * Retry after "space" and "corrupt" errors, because the cluster can recover from them. Test
-         * for a failed login first, because its message includes a host name, which could contain
-         * either word.
-         */
-        return message_error_has(err, "authentication failed") ||
-               (!message_error_has(err, "space") && !message_error_has(err, "corrupt"));
+        return v3_error_remedy(err->reason) != V3_REMEDY_WAIT;
     }
     if (status == MS_EPERM) {
         return !is_token_error(status, err);

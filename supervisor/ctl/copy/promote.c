@@ -18,7 +18,7 @@ int ctl_mirror_promote(struct command_context *ctx, struct ms_err *err)
     struct copy_standby standby = {.revision = 0};
     int rc = copy_standby_call(&ctx->client, &request, &standby, err);
 
-    if (rc == MS_EINVAL && message_error_has(err, "standby is inconsistent")) {
+    if (rc == MS_EINVAL && err->reason == V3_ERROR_INCONSISTENT) {
         return ms_err_set(err, MS_EBUSY, 0,
                           "cannot promote the standby: it is inconsistent, because a copy of the "
                           "source is incomplete; let the mirror finish, or use --force to accept "

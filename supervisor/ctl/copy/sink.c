@@ -69,8 +69,8 @@ static int send_request(struct copy_sink *sink, struct v3_import_request request
     if (rc == MS_OK && mirror.action == MS_MIRROR_WRITE) {
         sink->position.revision = position.revision;
     }
-    return rc == MS_EPERM && message_error_has(err, "permission denied")
-               ? ms_err_set(err, rc, 0, "permission denied: the target's user needs the root role")
+    return rc == MS_EPERM && err->reason == V3_ERROR_PERMISSION_DENIED
+               ? ms_err_reword(err, rc, "permission denied: the target's user needs the root role")
                : rc;
 }
 
@@ -260,8 +260,8 @@ int copy_sink_flush(struct copy_sink *sink, struct ms_err *err)
         MS_TRY_GOTO(out, write_some(sink, kvs + done, count - done, &written, err));
     }
 out:
-    if (rc == MS_EINVAL && (message_error_has(err, "invalid import request") ||
-                            message_error_has(err, "too many operations"))) {
+    if (rc == MS_EINVAL &&
+        (err->reason == V3_ERROR_BAD_IMPORT || err->reason == V3_ERROR_TOO_MANY_OPS)) {
         rc = ms_err_set(err, MS_ERANGE, 0,
                         "a transaction after revision %" PRIu64
                         " is too large to copy, or changes a key twice",

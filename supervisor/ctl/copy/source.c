@@ -179,11 +179,11 @@ int copy_source_auth_state(const struct copy_source *source, uint64_t *revision,
     }
     /* etcd 3.4 reveals the setting only in the error for a login. */
     rc = client_invoke(source->client, CLIENT_IDEMPOTENT, V3_CALL_AUTHENTICATE, &nobody, err);
-    if (rc == MS_EINVAL && message_error_has(err, "authentication is not enabled")) {
+    if (rc == MS_EINVAL && err->reason == V3_ERROR_NO_AUTH) {
         return MS_OK;
     }
     *is_enabled = true;
-    return rc == MS_EINVAL && message_error_has(err, "authentication failed") ? MS_OK : rc;
+    return rc == MS_EINVAL && err->reason == V3_ERROR_WRONG_PASSWORD ? MS_OK : rc;
 }
 
 uint64_t copy_source_cost_ms(const struct copy_source *source, uint64_t len_bytes)
@@ -384,12 +384,11 @@ int copy_source_extract(const struct copy_source *source, enum ms_offline_work w
 {
     struct ms_offline_request request = {.work = work, .target.revision = revision};
     struct download download = {source, activity, out, ms_clock_now(), .fd = -1};
-    struct ms_err why;
     int rc;
 
     *out = (struct copy_extract){.fd = -1};
     *activity = (struct copy_activity){.what = "downloading"};
-    rc = download_and_extract(&download, &request, &why);
+    rc = download_and_extract(&download, &request, err);
     if (out->fd != download.fd) {
         ms_file_close(download.fd);
     }
@@ -398,5 +397,5 @@ int copy_source_extract(const struct copy_source *source, enum ms_offline_work w
     rc = rc == MS_ECORRUPT ? MS_EIO : rc;
     return rc == MS_OK
                ? MS_OK
-               : ms_err_set(err, rc, 0, "cannot read a snapshot of the source: %s", why.text);
+               : ms_err_reword(err, rc, "cannot read a snapshot of the source: %s", err->text);
 }

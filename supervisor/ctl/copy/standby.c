@@ -24,15 +24,15 @@ int copy_standby_call(struct client *client, const struct ms_import *request,
     const int rc =
         client_invoke(client, CLIENT_IDEMPOTENT, method_of(request->mirror.action), &message, err);
 
-    if (rc == MS_EVERSION || (rc == MS_EINVAL && message_error_has(err, "not capable"))) {
+    if (rc == MS_EVERSION || (rc == MS_EINVAL && err->reason == V3_ERROR_NOT_CAPABLE)) {
         return ms_err_set(err, MS_EVERSION, 0,
                           "%s cannot be a standby; it must be a metastore cluster at cluster "
                           "version 3 or later",
                           client->endpoints[client->current]);
     }
-    if (rc == MS_EPERM && message_error_has(err, "permission denied")) {
-        return ms_err_set(err, rc, 0, "permission denied: the user of %s needs the root role",
-                          client->endpoints[client->current]);
+    if (rc == MS_EPERM && err->reason == V3_ERROR_PERMISSION_DENIED) {
+        return ms_err_reword(err, rc, "permission denied: the user of %s needs the root role",
+                             client->endpoints[client->current]);
     }
     MS_TRY(rc);
     response = client->response.fields;

@@ -288,10 +288,9 @@ int copy_users_try(struct copy_users *users, struct copy_findings *findings, str
 
 bool copy_users_is_locked_out(int status, const struct ms_err *err)
 {
-    return status == MS_EUSAGE ||
-           (status != MS_OK && (message_error_has(err, "permission denied") ||
-                                message_error_has(err, "authentication failed") ||
-                                message_error_has(err, "requires authentication")));
+    return status == MS_EUSAGE || (status != MS_OK && (err->reason == V3_ERROR_PERMISSION_DENIED ||
+                                                       err->reason == V3_ERROR_WRONG_PASSWORD ||
+                                                       err->reason == V3_ERROR_NO_CREDENTIALS));
 }
 
 int copy_users_check_unchanged(const struct copy_users *users, struct ms_err *err)

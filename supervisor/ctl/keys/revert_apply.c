@@ -238,7 +238,7 @@ static int send_writes(struct revert_plan *plan, struct transaction *txn, struct
     const struct v3_txn_response *response = plan->client->response.fields;
 
     if ((rc == MS_OK && !response->succeeded) ||
-        (rc == MS_ENOENT && message_error_has(err, "lease not found"))) {
+        (rc == MS_ENOENT && err->reason == V3_ERROR_NO_LEASE)) {
         return resolve_conflict(plan, txn, err);
     }
     MS_TRY(rc);

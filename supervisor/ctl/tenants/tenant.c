@@ -30,7 +30,7 @@ int tenant_change(struct client *client, enum client_call kind,
 {
     const int rc = client_invoke(client, kind, V3_CALL_CHANGE_TENANT, request, err);
 
-    if (rc == MS_EVERSION || (rc == MS_EINVAL && message_error_has(err, "not capable"))) {
+    if (rc == MS_EVERSION || (rc == MS_EINVAL && err->reason == V3_ERROR_NOT_CAPABLE)) {
         return ms_err_set(err, MS_EVERSION, 0,
                           "tenants need cluster version 4; every member must be running, upgraded "
                           "and without --max-cluster-version");

@@ -98,7 +98,7 @@ static void on_read_rejected(int host, const struct ms_err *err, const void *ctx
 {
     const struct read *read = ctx;
 
-    check_that(read->known_revision == 0 || !message_error_has(err, "future revision"),
+    check_that(read->known_revision == 0 || err->reason != V3_ERROR_FUTURE_REVISION,
                "stale read: revision %" PRId64 " is in the future on host %d", read->revision,
                host);
 }

@@ -121,7 +121,7 @@ static int invoke(struct client *client, enum v3_call_id method, const void *req
     struct ms_err err;
     const int rc = client_invoke(client, CLIENT_ONCE, method, request, &err);
 
-    rejections += rc == MS_EINVAL && message_error_has(&err, "database space exceeded");
+    rejections += rc == MS_EINVAL && err.reason == V3_ERROR_NO_SPACE;
     (void)rpc_note(client, v3_calls[method].grpc_path, rc, &err);
     return rc;
 }

@@ -14,9 +14,8 @@
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
 static const enum v3_error errors[] = {
-#define ROW(name, code, text) V3_ERROR_##name,
-    V3_ERROR_LIST(ROW)
-#undef ROW
+#define ERROR(name, ...) V3_ERROR_##name,
+#include "common/v3/errors.def"
 };
 
 /* One call for each way in which a write reaches raftd. A Put is first, and a Campaign last. */
