@@ -19,11 +19,11 @@
 #include "supervisor/ctl/tenants/tenant.h"
 
 #define KUBERNETES_PREFIX "/registry/"
-#define NO_PATTERN_HINT   "; only undelete takes patterns"
 
 struct revert {
     struct command_context *ctx;
     struct revert_plan plan;
+    const struct ms_bytes *tenant_prefix; /* Takes the place of the patterns, unless it is NULL. */
     uint64_t arrival;  /* The revision at which a tenant was added or imported, or 0. */
     uint64_t latest;   /* The store's revision. */
     char name[40];     /* The preview's revision, a dash, and the fingerprint of the plan. */
@@ -175,7 +175,7 @@ static void warn_of_skips(const struct revert_plan *plan)
     }
 }
 
-/* Points out what `undelete` leaves deleted, although the operator may expect it back. */
+/* Points out what stays as it is, although the operator may expect it back. */
 static void warn_of_omissions(const struct revert_plan *plan)
 {
     const struct selection *selection = &plan->selection;
@@ -203,14 +203,15 @@ static void warn_of_omissions(const struct revert_plan *plan)
     }
 }
 
-static bool has_star(const struct revert_plan *plan)
+/* Returns advice, or "", for patterns that have selected nothing. */
+static const char *pattern_hint(const struct revert_plan *plan)
 {
-    const struct ms_bytes prefix = plan->selection.range.prefix;
-
-    return memchr(ms_bytes_chars(prefix), '*', prefix.len_bytes) != NULL;
+    return plan->unselected_count > 0 && plan->selection.pattern_count > 0
+               ? "; a pattern matches whole path segments, unless it ends with *"
+               : "";
 }
 
-/* Tells a prefix that is as it was from one that is probably mistyped. */
+/* Tells keys that are as they were from a selection that is probably mistyped. */
 static int explain_no_change(const struct revert_plan *plan, struct ms_err *err)
 {
     const char *name = plan->selection.namespace_name;
@@ -219,10 +220,9 @@ static int explain_no_change(const struct revert_plan *plan, struct ms_err *err)
     if (plan->kind == V3_REVERT_EVERYTHING) {
         MS_TRY(revert_plan_selects_nothing(plan, &is_empty, err));
     }
-    if (is_empty && (name != NULL || has_star(plan))) {
+    if (is_empty && (name != NULL || *pattern_hint(plan) != '\0')) {
         return ms_err_set(err, MS_ENOENT, 0, "no such %s exists now or at revision %" PRIu64 "%s",
-                          name != NULL ? "namespace" : "prefix", plan->target,
-                          name != NULL ? "" : NO_PATTERN_HINT);
+                          name != NULL ? "namespace" : "key", plan->target, pattern_hint(plan));
     }
     if (is_empty) {
         (void)fprintf(stderr, "warning: no matching key exists now or at revision %" PRIu64 "\n",
@@ -393,16 +393,14 @@ static int build(struct revert_plan *plan, struct ms_err *err)
                           ", which has been compacted; use revert or undelete with --from-backup",
                           plan->target);
     }
-    if (rc == MS_ENOENT && has_star(plan)) {
-        const struct ms_err why = *err;
-
-        return ms_err_set(err, rc, 0, "%.300s" NO_PATTERN_HINT, why.text);
+    if (rc == MS_ENOENT) {
+        return ms_err_reword(err, rc, "%s%s", err->text, pattern_hint(plan));
     }
     if (rc == MS_OK && plan->kind == V3_REVERT_DELETIONS && plan->count == 0) {
         warn_of_omissions(plan);
         return ms_err_set(err, MS_ENOENT, 0,
-                          "no matching key that existed at revision %" PRIu64 " is missing now",
-                          plan->target);
+                          "no matching key that existed at revision %" PRIu64 " is missing now%s",
+                          plan->target, pattern_hint(plan));
     }
     return rc;
 }
@@ -441,30 +439,18 @@ static int preview_and_apply(struct revert *revert, struct ms_err *err)
     return apply(revert, err);
 }
 
-/* Rejects a pattern that would select other keys than it does in a shell or a .gitignore. */
-static int check_pattern(const char *pattern, struct ms_err *err)
-{
-    const char *stars = strstr(pattern, "**");
-
-    if (*pattern == '\0') {
-        return ms_err_set(err, MS_EUSAGE, 0, "a PATTERN is empty; '*' matches all keys");
-    }
-    if (stars != NULL && stars[strspn(stars, "*")] != '\0') {
-        return ms_err_set(err, MS_EUSAGE, 0,
-                          "** does not match slashes; pass a pattern with * for each depth");
-    }
-    return MS_OK;
-}
-
 static int select_keys(struct revert *revert, struct ms_err *err)
 {
     const struct arguments *arguments = revert->ctx->arguments;
     struct selection *selection = &revert->plan.selection;
     const enum v3_revert_kind kind = revert->plan.kind;
-    const size_t count = arguments->operand_count;
-    const struct ms_bytes key =
-        arguments_operand(arguments, kind == V3_REVERT_ONE_REVISION ? 1 : 0);
+    const size_t first = kind == V3_REVERT_ONE_REVISION ? 1 : 0;
+    const size_t count = arguments->operand_count - first;
 
+    if (revert->tenant_prefix != NULL) {
+        selection->range = query_prefix(*revert->tenant_prefix);
+        return MS_OK;
+    }
     if (has(revert, OPTION_NAMESPACE)) {
         if (count > 1) {
             return ms_err_set(err, MS_EUSAGE, 0,
@@ -474,19 +460,15 @@ static int select_keys(struct revert *revert, struct ms_err *err)
                                       count > 0 ? arguments->operands[0] : KUBERNETES_PREFIX,
                                       arguments->text[OPTION_NAMESPACE], err);
     }
-    if (count == 0) {
-        return ms_err_set(err, MS_EUSAGE, 0, "%s needs a %s or --namespace",
-                          arguments->syntax->name,
-                          kind == V3_REVERT_DELETIONS ? "PATTERN" : "PREFIX");
+    if (has(revert, OPTION_EXACT)) {
+        selection->range = query_key(arguments_operand(arguments, first));
+        return count == 1 ? MS_OK : ms_err_set(err, MS_EUSAGE, 0, "--exact needs one key");
     }
-    if (kind == V3_REVERT_DELETIONS) {
-        for (size_t i = 0; i < count; i++) {
-            MS_TRY(check_pattern(arguments->operands[i], err));
-        }
-        return selection_of_patterns(selection, arguments->operands, count, err);
+    if (count == 0 && kind != V3_REVERT_ONE_REVISION) {
+        return ms_err_set(err, MS_EUSAGE, 0, "%s needs a PATTERN or --namespace",
+                          arguments->syntax->name);
     }
-    selection->range = has(revert, OPTION_EXACT) ? query_key(key) : query_prefix(key);
-    return MS_OK;
+    return selection_of_patterns(selection, arguments->operands + first, count, err);
 }
 
 static int find_undone(struct revert *revert, struct ms_err *err)
@@ -502,11 +484,12 @@ static int find_undone(struct revert *revert, struct ms_err *err)
     return check_revision(revert, revision, err);
 }
 
-static int run(struct command_context *ctx, enum v3_revert_kind kind, uint64_t arrival,
-               struct ms_err *err)
+static int run(struct command_context *ctx, enum v3_revert_kind kind,
+               const struct ms_bytes *tenant_prefix, uint64_t arrival, struct ms_err *err)
 {
     struct revert revert = {
         .ctx = ctx,
+        .tenant_prefix = tenant_prefix,
         .arrival = arrival,
         .plan = {.client = &ctx->client,
                  .progress = &ctx->progress,
@@ -529,36 +512,31 @@ out:
 
 int ctl_undo(struct command_context *ctx, struct ms_err *err)
 {
-    return run(ctx, V3_REVERT_ONE_REVISION, 0, err);
+    return run(ctx, V3_REVERT_ONE_REVISION, NULL, 0, err);
 }
 
 int ctl_revert(struct command_context *ctx, struct ms_err *err)
 {
-    return run(ctx, V3_REVERT_EVERYTHING, 0, err);
+    return run(ctx, V3_REVERT_EVERYTHING, NULL, 0, err);
 }
 
 int ctl_undelete(struct command_context *ctx, struct ms_err *err)
 {
-    return run(ctx, V3_REVERT_DELETIONS, 0, err);
+    return run(ctx, V3_REVERT_DELETIONS, NULL, 0, err);
 }
 
 int ctl_tenant_restore(struct command_context *ctx, struct ms_err *err)
 {
-    const struct arguments *given = ctx->arguments;
-    struct arguments arguments = *given;
-    char prefix[MS_TENANT_PREFIX_BYTES_MAX + 1] = {0};
-    char *const operands[] = {prefix, NULL};
+    uint8_t copy[MS_TENANT_PREFIX_BYTES_MAX];
     const struct v3_tenant *tenant;
-    int rc;
+    struct ms_bytes prefix;
 
-    MS_TRY(tenant_find(&ctx->client, arguments_operand(given, 0), &tenant, err));
-    memcpy(prefix, tenant->prefix.data, tenant->prefix.len_bytes);
-    if (strlen(prefix) != tenant->prefix.len_bytes) {
+    /* The tenant is part of a response, which the next call replaces. */
+    MS_TRY(tenant_find(&ctx->client, arguments_operand(ctx->arguments, 0), &tenant, err));
+    prefix = ms_bytes_of(memcpy(copy, tenant->prefix.data, tenant->prefix.len_bytes),
+                         tenant->prefix.len_bytes);
+    if (memchr(prefix.data, 0, prefix.len_bytes) != NULL) {
         return ms_err_set(err, MS_EINVAL, 0, "cannot revert a prefix that contains a zero byte");
     }
-    arguments.operands = operands;
-    ctx->arguments = &arguments;
-    rc = run(ctx, V3_REVERT_EVERYTHING, tenant->first_revision, err);
-    ctx->arguments = given;
-    return rc;
+    return run(ctx, V3_REVERT_EVERYTHING, &prefix, tenant->first_revision, err);
 }

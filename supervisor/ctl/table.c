@@ -22,9 +22,13 @@
 #define PERMISSION_OPTIONS (OPTIONS_DATA | OPTION(PREFIX) | OPTION(OPEN_ENDED))
 #define QUOTA_OPTIONS   (OPTIONS_DATA | OPTION(QUOTA) | OPTION(QUOTA_KEYS) | OPTION(QUOTA_LEASES))
 #define PREVIEW_OPTIONS (OPTIONS_DATA | OPTION(FORCE) | OPTION(DRY_RUN) | OPTION(CONFIRM))
-#define PREFIX_OPTIONS  (PREVIEW_OPTIONS | OPTION(EXACT) | OPTION(SKIP_CHANGED))
+#define REVERT_OPTIONS  (PREVIEW_OPTIONS | OPTION(EXACT) | OPTION(SKIP_CHANGED))
 #define PAST_OPTIONS \
     (OPTIONS_POINT | OPTION(NAMESPACE) | OPTION(FROM_BACKUP) | OPTION(BACKUP_KEY_FILE))
+
+#define PATTERN_HELP                                                               \
+    "A PATTERN matches a key and everything below it, and * stands for any text\n" \
+    "without a slash. So /app does not match /apple, but '/app*' does.\n"
 
 #define PAST_HELP                                                                       \
     "TIME is an age such as 15m, or a time such as 10:04Z or 2026-11-21T10:04+01:00.\n" \
@@ -93,31 +97,30 @@ const struct ctl_command ctl_commands[] = {
      "version has none if it is older than the last compaction, was copied from\n"
      "another cluster, or was applied by a release before 0.4.0.\n",
      .run_data = ctl_history},
-    {{"deleted", NULL, 0, 1, "deleted [PREFIX]", .options = OPTIONS_DATA},
+    {{"deleted", NULL, 0, ANY, "deleted [PATTERN...]", .options = OPTIONS_DATA},
      "list deleted keys, with revision and time",
      "The latest deletion is last. Keys that exist again are not shown. To bring keys\n"
-     "back, pass their revision to undo, or use undelete.\n",
+     "back, pass their revision to undo, or use undelete.\n" PATTERN_HELP,
      .run_data = ctl_deleted},
     {{"undelete", NULL, 0, ANY, "undelete PATTERN...", .options = PREVIEW_OPTIONS | PAST_OPTIONS},
      "bring back the keys that were deleted since a time",
      "Writes the values of that time, and touches no key that exists, except what is\n"
-     "still terminating in a named Kubernetes namespace. A PATTERN matches a key and\n"
-     "everything below it, and * stands for any text without a slash.\n" PAST_HELP PREVIEW_HELP
+     "still terminating in a named Kubernetes namespace.\n" PATTERN_HELP PAST_HELP PREVIEW_HELP
      "  metastorectl undelete '/tenants/*/config/' --to-time 10:04Z\n"
      "  metastorectl undelete --namespace shop --to-time 2h --from-backup /backups\n",
      .run_data = ctl_undelete},
-    {{"undo", NULL, 1, 2, "undo REVISION [PREFIX]", .options = PREFIX_OPTIONS},
+    {{"undo", NULL, 1, ANY, "undo REVISION [PATTERN...]", .options = REVERT_OPTIONS},
      "take back a put, a deletion or a transaction",
-     "Exits with status 4 if a key now differs from what that change left. PREFIX\n"
-     "selects some of the keys, and is needed if you may not read all of the store.\n" PREVIEW_HELP
+     "Exits with status 4 if a key now differs from what that change left. Patterns\n"
+     "select some of the keys, and are needed if you may not read all of the store.\n" PATTERN_HELP PREVIEW_HELP
      "  n=$(metastorectl undo 8127 --dry-run -o raw)\n"
      "  metastorectl undo 8127 --confirm \"$n\"\n",
      .run_data = ctl_undo},
-    {{"revert", NULL, 0, 1, "revert PREFIX", .options = PREFIX_OPTIONS | PAST_OPTIONS},
-     "restore a prefix to an earlier revision or time",
+    {{"revert", NULL, 0, ANY, "revert PATTERN...", .options = REVERT_OPTIONS | PAST_OPTIONS},
+     "restore keys to an earlier revision or time",
      "Writes the old values again, and deletes the keys that were created since. Exits\n"
-     "with status 4 if one of those keys changes after the preview.\n" PAST_HELP PREVIEW_HELP
-     "  metastorectl revert /app/ --to-time 10:04Z\n"
+     "with status 4 if one of those keys changes after the preview.\n" PATTERN_HELP
+         PAST_HELP PREVIEW_HELP "  metastorectl revert /app/ --to-time 10:04Z\n"
      "  metastorectl revert /app/ --to-time 10:04Z --from-backup s3://bucket/prod\n",
      .run_data = ctl_revert},
     {{"du", NULL, 0, 1, "du [PREFIX]",

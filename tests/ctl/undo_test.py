@@ -223,16 +223,16 @@ class Undo(HistoryCase):
             (USAGE, "--to-revision", "revert /"), (USAGE, "--to-time", "revert / --to-time 1m --confirm 4-0"),
             *((USAGE, "--confirm needs", f"undo 4 --confirm={name}") for name in ("4", "0-0", "x-0", "-0")),
             (USAGE, "--confirm 15-", f"undo {preview}"), (NOT_FOUND, "no matching key", "undo 4 /plan --exact"),
-            (USAGE, "PREFIX", "revert --to-revision 4"), (USAGE, "PATTERN", "undelete --to-revision 4"),
+            (USAGE, "PATTERN", "revert --to-revision 4"), (USAGE, "PATTERN", "undelete --to-revision 4"),
             (USAGE, "--to-time", "undelete /"), (NOT_FOUND, "is missing", "undelete / --to-revision 4"),
             (USAGE, "lowercase", "undelete -n a/b --to-revision 4"), (USAGE, "only operand", "undelete -n a /a /b"),
             (USAGE, "--from-backup", "undelete / --to-revision 4 --series x"),
             (USAGE, "only once", "undelete -n a -n b --to-revision 4"), (USAGE, "**", "undelete /**/a --to-revision 4"),
-            (NOT_FOUND, "only undelete takes patterns", "revert /* --to-revision 4"),
-            (NOT_FOUND, "only undelete takes patterns", "undo 4 /*"),
+            (NOT_FOUND, "unless it ends with *", "revert /plan --to-revision 4"),
+            (NOT_FOUND, "unless it ends with *", "undo 4 /plan"), (USAGE, "one key", "undo 4 /a /b --exact"),
             (NOT_FOUND, "no such namespace", "revert -n shpo --to-revision 4"),
             (NOT_FOUND, "only * has a special meaning", "undelete /[a-z] --to-revision 4"),
-            (0, "no matching key exists", "revert planned --to-revision 4"), (0, "plain prefix", "deleted /*"),
+            (0, "no matching key exists", "revert planned --to-revision 4"), (USAGE, "**", "deleted /**/a"),
             (COMPACTED, "only from revision 3 at 20", "undelete / --to-time 1h"),
             (FAILED, "cannot open missing", "undelete / --to-time 1h --from-backup missing"),
             (COMPACTED, "--from-backup", "undelete / --to-revision 2"), (FAILED, "missing", "revert / --from-backup missing"),
@@ -403,7 +403,7 @@ class Undelete(HistoryCase):
         self.start()
         keys = sorted("".join(parts) for length in range(1, 5) for parts in itertools.product("ab/", repeat=length))
         target = self.write(dict.fromkeys(keys, "v"))
-        self.write(dict.fromkeys(keys))
+        deletion = self.write(dict.fromkeys(keys))
         seed = int(os.environ.get("MS_SEED", 1))
         generator = random.Random(seed)
         for _ in range(60):
@@ -411,8 +411,10 @@ class Undelete(HistoryCase):
                         for _ in range(generator.randint(1, 2))]
             patterns = [re.sub(r"\*+(?=[^*])", "*", each) for each in patterns]
             regex = "|".join(each.replace("*", "[^/]*") + ("" if each[-1] == "/" else "(/|$)") for each in patterns)
-            self.assertEqual(self.planned("undelete", *patterns, "--to-revision", target),
-                             [("create", key) for key in keys if re.match(regex, key)], (seed, patterns))
+            matching = [key for key in keys if re.match(regex, key)]
+            for command in ("undelete", "--to-revision", target), ("revert", "--to-revision", target), ("undo", deletion):
+                self.assertEqual(self.planned(*command, *patterns), [("create", key) for key in matching], (seed, patterns))
+            self.assertEqual([row["key"] for row in self.json("deleted", *patterns)], matching, (seed, patterns))
 
     def test_only_missing_keys_come_back_and_a_backup_gives_the_same_preview(self):
         self.start()

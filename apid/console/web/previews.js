@@ -28,7 +28,8 @@ const DECISIONS = {
 
 /** @type {(request: Request) => string} Returns the advice for what the console cannot do. */
 function adviceOf({prefix, target, isUndo}) {
-    const shown = showKey(prefix);
+    /* The command takes a pattern, which matches whole path segments unless it ends with a star. */
+    const shown = showKey(prefix) + (prefix.endsWith('/') ? '' : '*');
     const operand = /^[\w/.-]+$/.test(shown) ? shown : `$'${shown.replace(/'|\\(?!x)/g, '\\$&')}'`;
 
     return `Run this command instead: metastorectl ${isUndo

@@ -10,6 +10,7 @@
 
 #include "common/base/array.h"
 #include "supervisor/ctl/keys/commands.h"
+#include "supervisor/ctl/keys/selection.h"
 
 struct listing {
     struct output *output;
@@ -18,12 +19,11 @@ struct listing {
     uint64_t shown; /* The revision of the last change that was printed. */
 };
 
-static struct listing listing_of(struct command_context *ctx, bool is_prefix)
+static struct listing listing_of(struct command_context *ctx, struct query keys)
 {
-    return (struct listing){
-        .output = &ctx->output,
-        .history = {&ctx->client, command_context_range(ctx, is_prefix), .first = 1},
-        .times.client = &ctx->client};
+    return (struct listing){.output = &ctx->output,
+                            .history = {&ctx->client, keys, .first = 1},
+                            .times.client = &ctx->client};
 }
 
 static int show(struct listing *listing, const struct record *change, struct ms_err *err)
@@ -66,7 +66,7 @@ out:
 
 int ctl_history(struct command_context *ctx, struct ms_err *err)
 {
-    struct listing listing = listing_of(ctx, false);
+    struct listing listing = listing_of(ctx, command_context_range(ctx, false));
     uint64_t oldest;
     int rc;
 
@@ -98,7 +98,8 @@ static int by_revision_and_key(const void *one, const void *other)
     return order != 0 ? order : ms_bytes_compare(a->key, b->key);
 }
 
-static int show_deletions(struct listing *listing, struct records *changes, struct ms_err *err)
+static int show_deletions(struct listing *listing, const struct selection *selection,
+                          struct records *changes, struct ms_err *err)
 {
     if (changes->count > 0) {
         qsort(changes->at, changes->count, sizeof(changes->at[0]), by_revision_and_key);
@@ -106,18 +107,22 @@ static int show_deletions(struct listing *listing, struct records *changes, stru
     for (size_t i = 0; i < changes->count; i++) {
         const struct record *change = &changes->at[i];
 
-        if (change->is_deletion && listing->output->format == OUTPUT_RAW) {
+        if (!change->is_deletion || !selection_has(selection, change->key)) {
+            continue;
+        }
+        if (listing->output->format == OUTPUT_RAW) {
             output_row(listing->output, change, false);
-        } else if (change->is_deletion) {
+        } else {
             MS_TRY(show(listing, change, err));
         }
     }
     return MS_OK;
 }
 
-int ctl_deleted(struct command_context *ctx, struct ms_err *err)
+static int list_deletions(struct command_context *ctx, const struct selection *selection,
+                          struct ms_err *err)
 {
-    struct listing listing = listing_of(ctx, true);
+    struct listing listing = listing_of(ctx, selection->range);
     struct records changes = {0};
     uint64_t oldest;
     int rc;
@@ -134,14 +139,22 @@ int ctl_deleted(struct command_context *ctx, struct ms_err *err)
         (void)fprintf(stderr, "deletions before revision %" PRIu64 " have been compacted\n",
                       oldest);
     }
-    if (changes.count == 0 && ctx->arguments->operand_count > 0 &&
-        strchr(ctx->arguments->operands[0], '*') != NULL) {
-        (void)fputs("warning: deleted takes a plain prefix, in which * has no special meaning\n",
-                    stderr);
-    }
-    rc = show_deletions(&listing, &changes, err);
+    rc = show_deletions(&listing, selection, &changes, err);
 out:
     records_fini(&changes);
     message_fini(&listing.times.page);
+    return rc;
+}
+
+int ctl_deleted(struct command_context *ctx, struct ms_err *err)
+{
+    struct selection selection;
+    int rc;
+
+    MS_TRY_GOTO(out, selection_of_patterns(&selection, ctx->arguments->operands,
+                                           ctx->arguments->operand_count, err));
+    rc = list_deletions(ctx, &selection, err);
+out:
+    selection_fini(&selection);
     return rc;
 }

@@ -186,6 +186,7 @@ static int flush(struct builder *builder, struct ms_err *err)
 static int consider(struct builder *builder, const struct record *old, struct ms_err *err)
 {
     if (!selection_has(&builder->plan->selection, old->key)) {
+        builder->plan->unselected_count++;
         return MS_OK;
     }
     MS_TRY(record_copy(&builder->wanted[builder->count], old, err));
@@ -216,12 +217,8 @@ static int read_history(struct builder *builder, struct ms_err *err)
     /* A watch may start at the compact revision, although the state before it is gone. */
     MS_TRY(client_invoke(plan->client, CLIENT_IDEMPOTENT, V3_CALL_RANGE, &old, err));
     MS_TRY(client_history_latest(&history, is_undo, &builder->changes, err));
-    if (is_undo && builder->changes.count == 0) {
-        return ms_err_set(err, MS_ENOENT, 0, "revision %" PRIu64 " changed no matching key",
-                          history.last);
-    }
     /* A namespace that is still terminating has no deletion yet. */
-    for (size_t i = 0; i < namespaces->count; i++) {
+    for (size_t i = 0; !is_undo && i < namespaces->count; i++) {
         if (find_change(&builder->changes, &namespaces->at[i]) == NULL) {
             MS_TRY(consider(builder, &namespaces->at[i], err));
         }
@@ -229,6 +226,10 @@ static int read_history(struct builder *builder, struct ms_err *err)
     for (size_t i = 0; i < builder->changes.count; i++) {
         MS_TRY(consider(builder, &builder->changes.at[i], err));
         progress_show_keys(plan->progress, "reading", i, builder->changes.count);
+    }
+    if (is_undo && plan->unselected_count == builder->changes.count) {
+        return ms_err_set(err, MS_ENOENT, 0, "revision %" PRIu64 " changed no matching key",
+                          history.last);
     }
     return MS_OK;
 }
@@ -315,14 +316,18 @@ int revert_plan_selects_nothing(const struct revert_plan *plan, bool *out, struc
     struct query query = selection->namespace_name != NULL
                              ? query_key(selection->namespaces.at->key)
                              : selection->range;
-    struct page page = {0};
+    const struct record *record = NULL;
+    struct scan scan;
     int rc;
 
     query.request.revision = (int64_t)plan->preview;
-    query.request.count_only = true;
-    rc = scan_page(plan->client, query, &page, err);
-    *out = page.total == 0;
-    records_fini(&page.records);
+    query.request.keys_only = true;
+    scan_init(&scan, plan->client, query);
+    do {
+        rc = scan_next(&scan, &record, err);
+    } while (rc == MS_OK && record != NULL && !selection_has(selection, record->key));
+    *out = record == NULL;
+    scan_fini(&scan);
     return rc;
 }
 

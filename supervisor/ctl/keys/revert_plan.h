@@ -55,7 +55,8 @@ struct revert_plan {
     size_t count;
     size_t capacity;
     size_t size_bytes;
-    size_t younger_count; /* The deleted keys that did not exist yet at the target, if known. */
+    size_t younger_count;    /* The deleted keys that did not exist yet at the target, if known. */
+    size_t unselected_count; /* The keys that differ and are in the range, but are not selected. */
     struct client_hold hold;
     uint64_t needed_bytes; /* The space that the remaining writes take. */
     bool is_atomic;        /* True if they are one transaction. */
@@ -68,7 +69,7 @@ struct revert_plan {
 /* Computes the steps. Returns MS_EINVAL if a namespace would come back terminating. */
 int revert_plan_build(struct revert_plan *plan, struct ms_err *err);
 
-/* Sets *out to whether the selected range or namespace is empty at the preview. */
+/* Sets *out to whether no selected key, or no such namespace, exists at the preview. */
 int revert_plan_selects_nothing(const struct revert_plan *plan, bool *out, struct ms_err *err);
 
 /* Returns a hash of everything that a preview shows. Call it before any step can change. */

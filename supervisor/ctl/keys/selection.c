@@ -46,21 +46,38 @@ static int add_namespace(struct selection *selection, const char *key, struct ms
                : records_add(&selection->namespaces, &kv, true, err);
 }
 
+/* Rejects a pattern that would select other keys than it does in a shell or a .gitignore. */
+static int check_pattern(const char *pattern, struct ms_err *err)
+{
+    const char *stars = strstr(pattern, "**");
+
+    if (*pattern == '\0') {
+        return ms_err_set(err, MS_EUSAGE, 0, "a PATTERN is empty; '*' matches all keys");
+    }
+    if (stars != NULL && stars[strspn(stars, "*")] != '\0') {
+        return ms_err_set(err, MS_EUSAGE, 0,
+                          "** does not match slashes; pass a pattern with * for each depth");
+    }
+    return MS_OK;
+}
+
 int selection_of_patterns(struct selection *out, char *const *patterns, size_t count,
                           struct ms_err *err)
 {
-    size_t common_bytes = strcspn(patterns[0], "*");
+    const char *first = count > 0 ? patterns[0] : "";
+    size_t common_bytes = strcspn(first, "*");
 
     *out = (struct selection){.patterns = patterns, .pattern_count = count};
     for (size_t i = 0; i < count; i++) {
-        while (strncmp(patterns[i], patterns[0], common_bytes) != 0) {
+        MS_TRY(check_pattern(patterns[i], err));
+        while (strncmp(patterns[i], first, common_bytes) != 0) {
             common_bytes--;
         }
         if (strstr(patterns[i], NAMESPACES) != NULL && strchr(patterns[i], '*') == NULL) {
             MS_TRY(add_namespace(out, patterns[i], err));
         }
     }
-    out->range = query_prefix(ms_bytes_of(patterns[0], common_bytes));
+    out->range = query_prefix(ms_bytes_of(first, common_bytes));
     return MS_OK;
 }
 

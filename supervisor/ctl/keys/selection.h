@@ -24,7 +24,10 @@ struct selection {
 /* Returns true if a pattern matches a key. */
 bool selection_matches(const char *pattern, struct ms_bytes key);
 
-/* Selects the keys that match any of one or more patterns. Returns MS_ENOMEM. */
+/*
+ * Selects the keys that match any of the patterns, or all keys if there is none. Returns MS_EUSAGE
+ * for a pattern that is empty or misleading, or MS_ENOMEM.
+ */
 int selection_of_patterns(struct selection *out, char *const *patterns, size_t count,
                           struct ms_err *err);
 
