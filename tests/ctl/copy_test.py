@@ -1,6 +1,7 @@
 """Tests of export, import, and live migration from another store."""
 import os
 import signal
+import subprocess
 
 from fixture import CTL, FAILED, TIMEOUT_S, NodeCase, as_export, needs_etcd, suspend
 
@@ -45,6 +46,22 @@ class Copies(NodeCase):
             self.ctl("import", stdin="\n" + invalid, status=FAILED)
             self.assertIn("line 2", self.stderr)
         self.ctl("import", "nowhere", status=FAILED)
+
+    def test_the_first_wrong_line_ends_an_import_from_an_endless_pipe(self):
+        for command in ["import"], ["tenant", "import"]:
+            for part in b"not JSON\n", b'{"key":"k"},', b"\0":
+                with subprocess.Popen([CTL, *command], stdin=subprocess.PIPE, stderr=subprocess.PIPE, env=self.env,
+                                      cwd=self.dir, bufsize=0) as process:
+                    with self.assertRaises(BrokenPipeError):
+                        for _ in range(100):
+                            process.stdin.write(part * 10000)
+                    self.assertIn(b"line 1", process.stderr.read())
+                self.assertEqual(process.returncode, FAILED)
+
+    def test_a_large_pipe_with_quotes_in_its_values_is_imported(self):
+        value = '\\"{,' * 100000
+        self.ctl("import", stdin=as_export([(f"k{number}", value) for number in range(30)]))
+        self.assertEqual({row["value"] for row in self.json("list")}, {value})
 
     def test_large_listing_is_consistent_at_one_revision(self):
         keys = [f"/{n:06}" for n in range(100_000)]

@@ -10,7 +10,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/kv/command.h"
@@ -115,9 +114,10 @@ out:
     return rc;
 }
 
-static int import_lines(struct import *import, int fd, struct ms_err *err)
+static int import_lines(struct import *import, int fd, int *copy_fd, struct ms_err *err)
 {
-    MS_TRY(copy_input_each_line(fd, import_line, import, err));
+    MS_TRY(import->writes ? copy_input_each_line(fd, import_line, import, err)
+                          : copy_input_check(fd, import_line, import, copy_fd, err));
     MS_TRY(end_export(import, err));
     if (import->keys == 0 && !import->is_in_export && is_checked(import->ctx)) {
         return ms_err_set(
@@ -130,27 +130,12 @@ static int import_lines(struct import *import, int fd, struct ms_err *err)
 
 /* ---- the command ----------------------------------------------------------------------------- */
 
-/* Checks the rest of the regular file `fd`, and restores its position. */
-static int check_file(struct command_context *ctx, int fd, struct ms_err *err)
-{
-    struct import import = {.ctx = ctx, .trial.client = &ctx->client};
-    const off_t start = lseek(fd, 0, SEEK_CUR);
-    const int rc = import_lines(&import, fd, err);
-
-    client_trial_fini(&import.trial);
-    MS_TRY(rc);
-    if (lseek(fd, start, SEEK_SET) < 0) {
-        return ms_err_set(err, MS_EIO, errno, "cannot read the input again");
-    }
-    return MS_OK;
-}
-
 static int write_all(struct command_context *ctx, int fd, struct ms_err *err)
 {
     struct import import = {
         .ctx = ctx, .writes = true, .batch.client = &ctx->client, .leases.target = &ctx->client};
     struct ms_err why;
-    const int rc = import_lines(&import, fd, &why);
+    const int rc = import_lines(&import, fd, NULL, &why);
     const uint64_t count = import.batch.written;
 
     lease_mirror_fini(&import.leases);
@@ -170,16 +155,12 @@ static int write_all(struct command_context *ctx, int fd, struct ms_err *err)
  */
 static int check_input(struct command_context *ctx, int fd, int *copy_fd, struct ms_err *err)
 {
-    struct stat st;
+    struct import import = {.ctx = ctx, .trial.client = &ctx->client};
+    const int rc =
+        is_checked(ctx) || copy_input_is_file(fd) ? import_lines(&import, fd, copy_fd, err) : MS_OK;
 
-    if (fstat(fd, &st) == 0 && S_ISREG(st.st_mode)) {
-        return check_file(ctx, fd, err);
-    }
-    if (!is_checked(ctx)) {
-        return MS_OK;
-    }
-    MS_TRY(copy_input_spool(fd, copy_fd, err));
-    return check_file(ctx, *copy_fd, err);
+    client_trial_fini(&import.trial);
+    return rc;
 }
 
 static int import_from(struct command_context *ctx, int fd, struct ms_err *err)

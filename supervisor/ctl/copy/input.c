@@ -1,7 +1,9 @@
 #include "supervisor/ctl/copy/input.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <sys/mman.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/base/text.h"
@@ -19,6 +21,9 @@
 
 /* JSON can need six bytes for each byte of the largest key and value. */
 #define LINE_BYTES_MAX (6 * (MS_CONFIG_REQUEST_BYTES_MAX + 2 * (size_t)MS_KEY_BYTES_MAX))
+
+/* Far more than the names and numbers of a line need, even with fields that users have added. */
+#define SYNTAX_BYTES_MAX 131072
 
 /* Visits the text before a line feed, or at the end. Carriage returns can split it further. */
 static int visit_text(struct ms_bytes text, bool has_line_feed, copy_input_fn *visit, void *ctx,
@@ -38,18 +43,108 @@ static int visit_text(struct ms_bytes text, bool has_line_feed, copy_input_fn *v
     return MS_OK;
 }
 
-int copy_input_each_line(int fd, copy_input_fn *visit, void *ctx, struct ms_err *err)
+/* ---- the copy of a pipe ---- */
+
+struct spool {
+    int fd;
+    off_t size_bytes;
+};
+
+static int append(struct spool *spool, struct ms_bytes data, struct ms_err *err)
+{
+    if (!ms_file_write_at(spool->fd, data.data, data.len_bytes, spool->size_bytes)) {
+        return ms_err_set(err, MS_EIO, errno,
+                          "cannot write a temporary copy of the input (set TMPDIR)");
+    }
+    spool->size_bytes += (off_t)data.len_bytes;
+    return MS_OK;
+}
+
+static int move_to_disk(struct spool *spool, struct ms_err *err)
+{
+    const char *dir = ms_file_temporary_dir();
+    const struct spool memory = *spool;
+    char data[COPY_BYTES];
+    int rc = MS_OK;
+
+    *spool = (struct spool){.fd = ms_file_open_temporary(dir)};
+    if (spool->fd < 0) {
+        rc = ms_err_set(err, MS_EIO, errno,
+                        "cannot create a temporary copy of the input in %s (set TMPDIR)", dir);
+    }
+    while (rc == MS_OK && spool->size_bytes < memory.size_bytes) {
+        const ssize_t got = ms_file_read(memory.fd, data, sizeof(data));
+
+        rc = got > 0 ? append(spool, ms_bytes_of(data, (size_t)got), err)
+                     : ms_err_set(err, MS_EIO, errno, "cannot read the copy of the input");
+    }
+    ms_file_close(memory.fd);
+    return rc;
+}
+
+static int spool_add(struct spool *spool, struct ms_bytes data, struct ms_err *err)
+{
+    const bool is_in_memory = spool->size_bytes < SPOOL_MEMORY_BYTES;
+
+    MS_TRY(append(spool, data, err));
+    return is_in_memory && spool->size_bytes >= SPOOL_MEMORY_BYTES ? move_to_disk(spool, err)
+                                                                   : MS_OK;
+}
+
+/* ---- lines ---- */
+
+/* How much of the current line is JSON syntax, as opposed to the content of strings. */
+struct syntax {
+    uint64_t ended_lines;
+    size_t size_bytes;
+    bool is_in_string;
+    bool is_escaped;
+};
+
+/* Rejects a line early that cannot be an export's, because parsing it would take much memory. */
+static int limit_syntax(struct syntax *syntax, struct ms_bytes data, struct ms_err *err)
+{
+    for (size_t i = 0; i < data.len_bytes; i++) {
+        const uint8_t byte = data.data[i];
+
+        if (byte == '\n' || byte == '\r') {
+            *syntax = (struct syntax){.ended_lines = syntax->ended_lines + (byte == '\n')};
+        } else if (syntax->is_in_string) {
+            syntax->is_in_string = syntax->is_escaped || byte != '"';
+            syntax->is_escaped = !syntax->is_escaped && byte == '\\';
+        } else if (++syntax->size_bytes > SYNTAX_BYTES_MAX) {
+            return ms_err_set(err, MS_EINVAL, 0,
+                              "line %" PRIu64 " is not from an export, which has one small JSON "
+                              "object for each key",
+                              syntax->ended_lines + 1);
+        } else {
+            syntax->is_in_string = byte == '"';
+        }
+    }
+    return MS_OK;
+}
+
+/* Visits the remaining lines of `fd`, and copies them to `spool` unless that is NULL. */
+static int read_lines(int fd, struct spool *spool, copy_input_fn *visit, void *ctx,
+                      struct ms_err *err)
 {
     struct buffer input = {.limit_bytes = LINE_BYTES_MAX};
+    struct syntax syntax = {};
     bool is_at_end = false;
     int rc;
 
     while (!is_at_end) {
-        struct ms_bytes line;
+        const size_t old_bytes = buffer_peek(&input).len_bytes;
+        struct ms_bytes text;
 
-        MS_TRY_GOTO(out, buffer_take_line(&input, &line)
-                             ? visit_text(line, true, visit, ctx, err)
-                             : buffer_read(&input, fd, &is_at_end, err));
+        MS_TRY_GOTO(out, buffer_read(&input, fd, &is_at_end, err));
+        text = buffer_peek(&input);
+        text = ms_bytes_of(text.data + old_bytes, text.len_bytes - old_bytes);
+        MS_TRY_GOTO(out, limit_syntax(&syntax, text, err));
+        MS_TRY_GOTO(out, spool != NULL ? spool_add(spool, text, err) : MS_OK);
+        while (buffer_take_line(&input, &text)) {
+            MS_TRY_GOTO(out, visit_text(text, true, visit, ctx, err));
+        }
     }
     rc = visit_text(buffer_take_rest(&input), false, visit, ctx, err);
 out:
@@ -57,58 +152,35 @@ out:
     return rc;
 }
 
-/* ---- copying a pipe -------------------------------------------------------------------------- */
-
-/* Appends the rest of `from` to `to`, but stops once *size_bytes has reached limit_bytes. */
-static int copy(int from, int to, off_t *size_bytes, off_t limit_bytes, struct ms_err *err)
+int copy_input_each_line(int fd, copy_input_fn *visit, void *ctx, struct ms_err *err)
 {
-    char data[COPY_BYTES];
-    ssize_t got = COPY_BYTES;
-
-    while (got == COPY_BYTES && *size_bytes < limit_bytes) {
-        got = ms_file_read(from, data, sizeof(data));
-        if (got < 0) {
-            return ms_err_set(err, MS_EIO, errno, "cannot read the input");
-        }
-        if (!ms_file_write_at(to, data, (size_t)got, *size_bytes)) {
-            return ms_err_set(err, MS_EIO, errno,
-                              "cannot write a temporary copy of the input (set TMPDIR)");
-        }
-        *size_bytes += got;
-    }
-    return MS_OK;
+    return read_lines(fd, NULL, visit, ctx, err);
 }
 
-/* Copies the in-memory file *fd to a temporary file on disk, and sets *fd to that file. */
-static int move_to_disk(int *fd, struct ms_err *err)
+bool copy_input_is_file(int fd)
 {
-    const char *dir = ms_file_temporary_dir();
-    const int disk_fd = ms_file_open_temporary(dir);
-    off_t size_bytes = 0;
+    struct stat st;
+
+    return fstat(fd, &st) == 0 && S_ISREG(st.st_mode);
+}
+
+int copy_input_check(int fd, copy_input_fn *visit, void *ctx, int *copy_fd, struct ms_err *err)
+{
+    const off_t start = lseek(fd, 0, SEEK_CUR);
+    struct spool spool = {};
     int rc;
 
-    if (disk_fd < 0) {
-        return ms_err_set(err, MS_EIO, errno,
-                          "cannot create a temporary copy of the input in %s (set TMPDIR)", dir);
+    if (copy_input_is_file(fd)) {
+        MS_TRY(read_lines(fd, NULL, visit, ctx, err));
+        return lseek(fd, start, SEEK_SET) >= 0
+                   ? MS_OK
+                   : ms_err_set(err, MS_EIO, errno, "cannot read the input again");
     }
-    rc = copy(*fd, disk_fd, &size_bytes, INT64_MAX, err);
-    (void)close(*fd);
-    *fd = disk_fd;
-    return rc;
-}
-
-int copy_input_spool(int fd, int *out, struct ms_err *err)
-{
-    off_t size_bytes = 0;
-
-    *out = memfd_create("import", MFD_CLOEXEC);
-    if (*out < 0) {
+    spool.fd = memfd_create("import", MFD_CLOEXEC);
+    if (spool.fd < 0) {
         return ms_err_set(err, MS_EIO, errno, "cannot create a temporary copy of the input");
     }
-    MS_TRY(copy(fd, *out, &size_bytes, SPOOL_MEMORY_BYTES, err));
-    if (size_bytes < SPOOL_MEMORY_BYTES) {
-        return MS_OK;
-    }
-    MS_TRY(move_to_disk(out, err));
-    return copy(fd, *out, &size_bytes, INT64_MAX, err);
+    rc = read_lines(fd, &spool, visit, ctx, err);
+    *copy_fd = spool.fd;
+    return rc;
 }

@@ -13,7 +13,14 @@ typedef int copy_input_fn(void *ctx, struct ms_bytes line, bool has_newline, str
 /* Visits the remaining lines of `fd`. Only one of them is in memory at a time. */
 int copy_input_each_line(int fd, copy_input_fn *visit, void *ctx, struct ms_err *err);
 
-/* Copies all input to a new temporary file. The caller must close *out, even after an error. */
-int copy_input_spool(int fd, int *out, struct ms_err *err);
+/* Returns true if `fd` is a regular file, which can be read twice. */
+bool copy_input_is_file(int fd);
+
+/*
+ * Like copy_input_each_line(), but lets the lines be read once more. A file returns to its
+ * position. Other input is copied as it is visited, and *copy_fd becomes that copy. The caller must
+ * close it, even after an error.
+ */
+int copy_input_check(int fd, copy_input_fn *visit, void *ctx, int *copy_fd, struct ms_err *err);
 
 #endif

@@ -29,6 +29,7 @@
 struct import {
     struct command_context *ctx;
     struct tenant_file file;
+    int copy_fd; /* The copy of a pipe, or -1. */
     uint64_t line_number;
     uint32_t id; /* The tenant's, in this cluster. */
     uint64_t first_revision;
@@ -298,9 +299,6 @@ static int fill_tenant(struct import *import, int fd, struct ms_err *err)
     import->id = tenant->id;
     import->first_revision = tenant->first_revision;
     import->lines_left = 1 + import->file.header.leases;
-    if (lseek(fd, 0, SEEK_SET) < 0) {
-        return ms_err_set(err, MS_EIO, errno, "cannot read the input again");
-    }
     MS_TRY(grant_leases(import, HOLD_S, err));
     MS_TRY(copy_input_each_line(fd, write_line, import, err));
     MS_TRY(flush_keys(import, err));
@@ -312,7 +310,7 @@ static int fill_tenant(struct import *import, int fd, struct ms_err *err)
 
 static int check_all(struct import *import, int fd, struct ms_err *err)
 {
-    MS_TRY(copy_input_each_line(fd, check_line, import, err));
+    MS_TRY(copy_input_check(fd, check_line, import, &import->copy_fd, err));
     MS_TRY(tenant_file_finish(&import->file, err));
     return prepare(import, err);
 }
@@ -328,7 +326,7 @@ static int run(struct import *import, int fd, struct ms_err *err)
         return ms_err_set(err, rc, 0, "%s (nothing was imported)", why.text);
     }
     MS_TRY(add_tenant(import, err));
-    rc = fill_tenant(import, fd, &why);
+    rc = fill_tenant(import, import->copy_fd >= 0 ? import->copy_fd : fd, &why);
     if (rc != MS_OK) {
         return ms_err_set(err, rc, 0, "%s (%s)", why.text,
                           tenant_remove(&ctx->client, import->file.tenant->name, true, &ignored) ==
@@ -353,19 +351,14 @@ int ctl_tenant_import(struct command_context *ctx, struct ms_err *err)
     const char *path = ctx->arguments->operands[0];
     const bool is_file = path != NULL && strcmp(path, "-") != 0;
     const int input_fd = is_file ? open(path, O_RDONLY | O_CLOEXEC) : STDIN_FILENO;
-    struct import import = {.ctx = ctx};
-    int copy_fd = -1;
+    struct import import = {.ctx = ctx, .copy_fd = -1};
     int rc;
 
     if (input_fd < 0) {
         return ms_err_set(err, MS_EIO, errno, "cannot open %s", path);
     }
-    if (lseek(input_fd, 0, SEEK_CUR) != 0) {
-        MS_TRY_GOTO(out, copy_input_spool(input_fd, &copy_fd, err));
-    }
-    rc = run(&import, copy_fd >= 0 ? copy_fd : input_fd, err);
-out:
-    ms_file_close(copy_fd);
+    rc = run(&import, input_fd, err);
+    ms_file_close(import.copy_fd);
     ms_file_close(is_file ? input_fd : -1);
     records_fini(&import.pending);
     tenant_file_fini(&import.file);
