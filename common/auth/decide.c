@@ -380,6 +380,16 @@ static int check_command(struct check *check, const struct ms_command *command)
     return MS_EPERM;
 }
 
+static bool may_write_any_key(const struct ms_auth_grants *user)
+{
+    bool may_write = user->writable.count > 0;
+
+    for (size_t i = 0; i < user->large_count; i++) {
+        may_write |= user->large_roles[i]->grants->writable.count > 0;
+    }
+    return may_write;
+}
+
 /* Checks the request of a user who does not have the root role. */
 static int check_request(struct check *check, const struct ms_auth *auth, struct ms_bytes user)
 {
@@ -396,6 +406,8 @@ static int check_request(struct check *check, const struct ms_auth *auth, struct
         return ms_bytes_equal(user, request->name) ? MS_OK : MS_EPERM;
     case MS_NEED_OWN_ROLE:
         return ms_auth_has_role(auth, user, request->name) ? MS_OK : MS_EPERM;
+    case MS_NEED_ANY_WRITE:
+        return may_write_any_key(check->grants) ? MS_OK : MS_EPERM;
     case MS_NEED_ROOT:
         break;
     }

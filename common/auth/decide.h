@@ -19,8 +19,9 @@ enum ms_auth_need {
      * the permissions to run `command`; `op` must be set to the command's operation, if it has one
      */
     MS_NEED_COMMAND,
-    MS_NEED_OWN_USER, /* being the user `name` */
-    MS_NEED_OWN_ROLE, /* having the role `name` */
+    MS_NEED_OWN_USER,  /* being the user `name` */
+    MS_NEED_OWN_ROLE,  /* having the role `name` */
+    MS_NEED_ANY_WRITE, /* being allowed to write at least one key */
 };
 
 struct ms_auth_request {

@@ -115,9 +115,11 @@ class Usage(ApiCase):
 
     def test_one_user_cannot_hide_the_undo_of_another(self):
         self.node, = self.start_cluster(1, "--password-hash=bcrypt", "--bcrypt-cost=4")
-        self.call("auth/user/add", name="app", password="secret")
+        for line in ("user add app:secret", "user add guest:secret", "role add app", "user grant-role app app",
+                     "role grant-permission app write /app"):
+            self.ctl(*line.split())
         self.enable()
-        for login, keys in [("app:secret", 2)] * 25 + [("root:root-secret", 777), ("app:secret", 2)]:
+        for login, keys in [("guest:secret", 5)] + [("app:secret", 2)] * 25 + [("root:root-secret", 777), ("app:secret", 2)]:
             self.call("admin/hold", login, revision=1, reverted_keys=keys, reverted_to=1)
         events = until(lambda: (found := self.call("admin/events", "root:root-secret", kinds=["undo"])["events"]) and
                        sum(int(event["count"]) for event in found) == 27 and found)

@@ -53,8 +53,13 @@ void v3_admin_revision_times(struct rpc *rpc)
 /* An undo consists of ordinary transactions, so the server knows only what the client tells it. */
 static void record_undo(const struct rpc *rpc, const struct v3_hold_request *request)
 {
+    const struct ms_auth_request writer = {.need = MS_NEED_ANY_WRITE};
     char client[ACTIVITY_CLIENT_BYTES];
+    struct store_result denial;
 
+    if (!store_authorize(rpc->v3->store, rpc->user, &writer, &denial)) {
+        return;
+    }
     activity_name_client(rpc->v3->activity->auth,
                          &(struct activity_item){.client = rpc->reply.exchange, .user = rpc->user},
                          client);
