@@ -54,9 +54,9 @@ struct restore_options {
 };
 
 /*
- * Returns the restored cluster's ID, which is a hash of the backup's digest, the membership and the
- * token. The ID is never 0. It differs from the ID that the same members would get if they started
- * a new, empty cluster.
+ * Returns a hash of the backup's digest, the membership and the token, from which
+ * ms_cluster_id_after() makes the restored cluster's ID. It is never 0, and differs from the ID
+ * that the same members would get if they started a new, empty cluster.
  */
 uint64_t restore_cluster_id(const struct ms_conf_state *conf, uint64_t digest, const char *token);
 

@@ -59,7 +59,7 @@ Test(offline, request_carries_its_descriptor)
 
 Test(offline, invalid_request_is_rejected)
 {
-    static const uint32_t works[] = {0, MS_OFFLINE_EXTRACT_KEYS + 1, UINT32_MAX};
+    static const uint32_t works[] = {0, MS_OFFLINE_ASK_PREDECESSOR + 1, UINT32_MAX};
     int fd = -1;
 
     for (size_t i = 0; i < sizeof(works) / sizeof(works[0]); i++) {

@@ -5,6 +5,7 @@
 #include <sys/resource.h>
 
 #include "common/kv/revision_jump.h"
+#include "common/node/cluster_id.h"
 #include "tests/support/engine_hash.h"
 #include "tests/unit/storaged/offline/fixture.h"
 
@@ -220,7 +221,8 @@ Test(restore, cluster_id_depends_on_backup_members_and_token)
     MUST(site_restore(&site, &second, err));
     cr_assert_eq(first, second);
     cr_assert_neq(first, UINT64_C(0x01d), "the cluster ID must differ from the original");
-    cr_assert_eq(restore_cluster_id(&site.conf, site.digest, ""), first);
+    first = restore_cluster_id(&site.conf, site.digest, "");
+    cr_assert_eq(ms_cluster_id_after(UINT64_C(0x01d), first), second);
     cr_assert_neq(restore_cluster_id(&site.conf, site.digest + 1, ""), first);
     cr_assert_neq(restore_cluster_id(&site.conf, site.digest, "again"), first);
     site.conf.cluster_id = 77;
