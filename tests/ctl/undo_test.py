@@ -385,7 +385,7 @@ class Undo(HistoryCase):
         self.assert_rejected(FAILED, "add a key or prefix that you may read", "--user=u:p", "undo", "7")
         self.assert_rejected(FAILED, 'keys that start with "/app"', "--user=u:p", "undelete", "/app", "--to-revision=6")
         self.assertEqual(["time" in change for change in self.json("--user=u:p", "deleted", "/app/")], [True] * 4)
-        self.assertEqual(self.confirm("--user=u:p", "undo", "7", "/app/a")["changed"], 3)
+        self.assertEqual(self.confirm("--user=u:p", "undo", "7", "/app/a*")["changed"], 3)
 
 
 class Undelete(HistoryCase):

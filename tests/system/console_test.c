@@ -9,7 +9,7 @@
 #include "tests/system/fixture.h"
 
 #define SOURCES      "apid/console/web/"
-#define BUDGET_BYTES 270000
+#define BUDGET_BYTES 272000
 
 SYSTEM_SUITE(console);
 

@@ -71,13 +71,16 @@ static int move_to_disk(struct spool *spool, struct ms_err *err)
     if (spool->fd < 0) {
         rc = ms_err_set(err, MS_EIO, errno,
                         "cannot create a temporary copy of the input in %s (set TMPDIR)", dir);
+        goto out;
     }
-    while (rc == MS_OK && spool->size_bytes < memory.size_bytes) {
+    while (spool->size_bytes < memory.size_bytes) {
         const ssize_t got = ms_file_read(memory.fd, data, sizeof(data));
 
-        rc = got > 0 ? append(spool, ms_bytes_of(data, (size_t)got), err)
-                     : ms_err_set(err, MS_EIO, errno, "cannot read the copy of the input");
+        MS_TRY_GOTO(out, got > 0
+                             ? append(spool, ms_bytes_of(data, (size_t)got), err)
+                             : ms_err_set(err, MS_EIO, errno, "cannot read the copy of the input"));
     }
+out:
     ms_file_close(memory.fd);
     return rc;
 }

@@ -324,9 +324,10 @@ int revert_plan_selects_nothing(const struct revert_plan *plan, bool *out, struc
     query.request.keys_only = true;
     scan_init(&scan, plan->client, query);
     do {
-        rc = scan_next(&scan, &record, err);
-    } while (rc == MS_OK && record != NULL && !selection_has(selection, record->key));
+        MS_TRY_GOTO(out, scan_next(&scan, &record, err));
+    } while (record != NULL && !selection_has(selection, record->key));
     *out = record == NULL;
+out:
     scan_fini(&scan);
     return rc;
 }

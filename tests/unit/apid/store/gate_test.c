@@ -31,9 +31,9 @@ Test(gate, no_combination_of_conditions_has_an_effect_of_its_own)
     expect_obstacles(GATE_HEALTH, no_data | GATE_BIT(GATE_STALLED) | GATE_BIT(GATE_SUPERSEDED));
     expect_obstacles(GATE_LOCAL, no_data | GATE_BIT(GATE_CATCHING_UP));
     expect_obstacles(GATE_QUORUM, no_data | GATE_BIT(GATE_NEW_LEARNER) | GATE_BIT(GATE_REPLACED));
-    expect_obstacles(GATE_STREAM,
-                     ~(GATE_BIT(GATE_OPEN) | GATE_BIT(GATE_NO_LEADER) | GATE_BIT(GATE_CATCHING_UP) |
-                       GATE_BIT(GATE_OLD_USERS) | GATE_BIT(GATE_LEFT_BEHIND)));
+    expect_obstacles(GATE_STREAM, ~(GATE_BIT(GATE_OPEN) | GATE_BIT(GATE_NO_LEADER) |
+                                    GATE_BIT(GATE_CATCHING_UP) | GATE_BIT(GATE_OLD_USERS) |
+                                    GATE_BIT(GATE_LEFT_BEHIND) | GATE_BIT(GATE_REPLACED)));
     expect_obstacles(GATE_WHOLE, GATE_BIT(GATE_SEEDING));
     expect_obstacles(GATE_KEYS, GATE_BIT(GATE_SUPERSEDED) | GATE_BIT(GATE_OLD_USERS));
 }
