@@ -323,7 +323,7 @@ static void assess_current(const struct ms_node_status *node, struct ms_cluster_
     if (raft->old_cluster_id != 0) {
         add_reason(out, MS_CLUSTER_DEGRADED,
                    "nodes of cluster %016" PRIx64
-                   ", which this one has replaced, are running and must be stopped",
+                   " contact this restored one; if it has replaced them, they must be stopped",
                    raft->old_cluster_id);
     }
     if (node->has_corrupt_alarm) {

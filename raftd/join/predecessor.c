@@ -53,8 +53,10 @@ static void on_response(void *ctx, node_id from, const struct auto_response *res
 
     for (uint32_t i = 0; i < response->conf.member_count; i++) {
         ms_conf_member_known_urls(&response->conf.members[i], urls);
-        member =
-            ms_peer_urls_overlap(urls, inquiry->own_urls) ? &response->conf.members[i] : member;
+        if (ms_peer_urls_overlap(urls, inquiry->own_urls) ||
+            ms_peer_urls_overlap(response->conf.members[i].peer_url, inquiry->own_urls)) {
+            member = &response->conf.members[i];
+        }
     }
     if (member == NULL || response->conf.cluster_id == inquiry->own_cluster_id) {
         note(inquiry, from, FINDING_FINAL);

@@ -233,8 +233,10 @@ static void on_rejected(void *ctx, const struct peers_hello *peer_hello,
     struct raftd_node *node = ctx;
 
     node->has_events = true;
-    if (reason != PEERS_REJECTED_REPLACED ||
-        succession_handle_rejection(&node->succession, peer_hello, text)) {
+    if (reason == PEERS_REJECTED_REPLACED) {
+        reason = succession_handle_rejection(&node->succession, peer_hello, text);
+    }
+    if (reason != PEERS_ADMITTED) {
         raftd_members_rejected(&node->members, peer_hello, reason, text);
     }
 }

@@ -5,8 +5,10 @@
 #include <sys/param.h>
 
 #include "common/base/clock.h"
+#include "common/base/decimal.h"
 #include "common/base/log.h"
 #include "common/base/wire.h"
+#include "common/kv/revision_jump.h"
 #include "common/node/cluster_id.h"
 #include "common/node/event.h"
 #include "common/status/member_names.h"
@@ -35,24 +37,25 @@ bool succession_rejects(struct succession *succession, const struct peers_hello 
                         char *text, size_t text_bytes)
 {
     const struct admission *admission = succession->admission;
+    const raft_term term = succession->env->basic.term;
     const struct ms_node_event event = {
         .kind = MS_EVENT_MEMBERSHIP, .severity = MS_EVENT_WARNING, .cause = "old_cluster"};
 
     /* A new cluster at the old URLs has the old ID. It elects nobody while this node runs. */
-    if (!ms_cluster_id_succeeds(admission->conf.cluster_id, peer_hello->cluster_id) ||
-        peer_hello->bootstrapping || admission_is_joining(admission) ||
-        !has_had_quorum(admission)) {
+    if (!ms_cluster_id_is_related(admission->conf.cluster_id, peer_hello->cluster_id) ||
+        term < MS_REVISION_CLOCK_MS_MIN || succession->found_at != 0 || peer_hello->bootstrapping ||
+        admission_is_joining(admission) || !has_had_quorum(admission)) {
         return false;
     }
     if (succession->old_cluster_id == 0) {
         ms_event_record(&event,
-                        "a node of cluster %016" PRIx64 ", which this cluster has replaced, is "
-                        "running; stop the old nodes",
+                        "a node of cluster %016" PRIx64 " contacts this restored cluster; "
+                        "if that cluster was replaced, its nodes must be stopped",
                         peer_hello->cluster_id);
     }
     succession->old_cluster_id = peer_hello->cluster_id;
     succession->dialed_at = succession->env->now;
-    (void)snprintf(text, text_bytes, "%s", admission->own_url);
+    (void)snprintf(text, text_bytes, "%" PRIu64 " %s", term, admission->own_url);
     return true;
 }
 
@@ -177,25 +180,39 @@ static const struct ms_conf_member *find_absent(const struct succession *success
                : NULL;
 }
 
-bool succession_handle_rejection(struct succession *succession,
-                                 const struct peers_hello *peer_hello, const char *urls)
+/* A stale list or DNS record can lead to a test restore, which has another URL. */
+static bool takes_place_of(const struct succession *succession, const char *urls,
+                           const struct ms_conf_member *member)
 {
-    const struct ms_conf_member *member = find_absent(succession, peer_hello->dialed);
     char known[MS_PEER_URL_BYTES];
 
-    if (!knows_membership(succession)) {
-        return false;
-    }
-    if (member == NULL || succession->found_at != 0 || member->id == succession->overruled ||
-        !ms_cluster_id_succeeds(peer_hello->cluster_id, succession->admission->conf.cluster_id)) {
-        return true;
-    }
-    /* A stale list or DNS record can lead to a test restore at another URL. */
     ms_conf_member_known_urls(member, known);
-    if (ms_peer_urls_overlap(urls, known)) {
+    /* The new URL of a moving member may be mistyped, which must not stop a working cluster. */
+    return ms_peer_urls_overlap(urls, known) ||
+           (succession->env->basic.lead == 0 && ms_peer_urls_overlap(urls, member->peer_url));
+}
+
+enum peers_rejection succession_handle_rejection(struct succession *succession,
+                                                 const struct peers_hello *peer_hello,
+                                                 const char *text)
+{
+    const struct ms_conf_member *member = find_absent(succession, peer_hello->dialed);
+    struct ms_bytes urls = ms_bytes_of_text(text);
+    const struct ms_bytes digits = ms_bytes_split(&urls, ' ');
+    raft_term term;
+
+    if (!ms_cluster_id_is_related(peer_hello->cluster_id, succession->admission->conf.cluster_id) ||
+        !ms_decimal_parse(text, digits.len_bytes, &term) || term <= succession->env->basic.term) {
+        return PEERS_REJECTED_CLUSTER;
+    }
+    if (!knows_membership(succession)) {
+        return PEERS_ADMITTED;
+    }
+    if (member != NULL && succession->found_at == 0 && member->id != succession->overruled &&
+        takes_place_of(succession, ms_bytes_chars(urls), member)) {
         supersede(succession, member, succession->admission->self);
     }
-    return true;
+    return PEERS_REJECTED_REPLACED;
 }
 
 int succession_handle_report(struct succession *succession, node_id from, const uint8_t *data,

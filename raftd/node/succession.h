@@ -1,11 +1,12 @@
 /*
  * Keeps a cluster from coming back after a restore or --force-new-cluster has replaced it.
  *
- * The ID of the new cluster identifies the old one (common/node/cluster_id.h). Once the new cluster
- * has had a quorum, it rejects members of the old one with PEERS_REJECTED_REPLACED. An old member
- * that gets this response is superseded if the new node has the credentials of the cluster, and
- * the peer URL of the member that it dialed. It stops voting and acknowledging, tells the other
- * members, and has the supervisor record that on disk.
+ * The IDs of both clusters show that they are related (common/node/cluster_id.h). Their terms show
+ * which one is newer, because a restore sets the term to the time. Once a restored cluster has had
+ * a quorum, it rejects its relatives with PEERS_REJECTED_REPLACED, its term and its URL. A member
+ * that gets this response is superseded if that node has a higher term, the credentials of the
+ * cluster, and the peer URL of the member that it dialed. It stops voting and acknowledging, tells
+ * the other members, and has the supervisor record that on disk.
  *
  * A member that has been down for long may dial one that was removed since, and find a test
  * restore there. The others check the report against their own membership, and overrule it.
@@ -38,18 +39,19 @@ struct succession {
 void succession_resume(struct succession *succession);
 
 /*
- * Returns true if a peer belongs to a cluster that this one has replaced, and writes the text for
- * PEERS_REJECTED_REPLACED.
+ * Returns true if a peer belongs to a cluster that this one may have replaced, and writes the text
+ * for PEERS_REJECTED_REPLACED.
  */
 bool succession_rejects(struct succession *succession, const struct peers_hello *peer_hello,
                         char *text, size_t text_bytes);
 
 /*
- * Handles PEERS_REJECTED_REPLACED, with its text `urls`. Returns false if this node cannot decide
- * yet, because it is replaying changes of the membership. Each of them causes a new attempt.
+ * Handles PEERS_REJECTED_REPLACED and its text. Returns the reason that the rest of the node should
+ * see, or PEERS_ADMITTED if the peer must not count as tried, because the membership is outdated.
  */
-bool succession_handle_rejection(struct succession *succession,
-                                 const struct peers_hello *peer_hello, const char *urls);
+enum peers_rejection succession_handle_rejection(struct succession *succession,
+                                                 const struct peers_hello *peer_hello,
+                                                 const char *text);
 
 /* Repeats the report of a superseded node, and expires old_cluster_id. Call it on every tick. */
 void succession_tick(struct succession *succession);

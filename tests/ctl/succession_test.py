@@ -81,6 +81,49 @@ class Succession(SiteCase):
         self.start_restored(["second"], self.urls[2])
         self.bring_back(*nodes[:2])
 
+    def test_the_latest_restore_wins_whichever_backup_it_had(self):
+        nodes = self.start_all(3)
+        self.ctl("-e", nodes[0].url, "backup", "first")
+        self.lose_all(nodes)
+        middle = self.start_restored(["first"], self.urls[2], "middle")
+        self.ctl("-e", middle.url, "backup", "second")
+        self.kill(middle)
+        for number in 1, 2, 3:
+            self.restore(["second"], f"stale{number}", self.urls[:3], number)
+        stale = [self.start(f"stale{number}", number, self.urls[:3]) for number in (1, 2, 3)]
+        until(lambda: all(map(self.writes, stale)), "a write")
+        self.lose_all(stale)
+        for number in 1, 2:
+            self.restore(["first"], f"latest{number}", [*self.urls[:2], self.urls[3]], number)
+        latest = [self.start(f"latest{number}", number, [*self.urls[:2], self.urls[3]]) for number in (1, 2)]
+        until(lambda: all(map(self.writes, latest)), "a write")
+        self.bring_back(stale[2])
+        self.assertTrue(all(map(self.writes, latest)))
+
+    def test_an_earlier_restore_at_a_members_url_fences_nobody(self):
+        nodes = self.start_all(3)
+        self.ctl("-e", nodes[0].url, "backup", "saved")
+        self.lose_all(nodes)
+        earlier = self.start_restored(["saved"], self.urls[2])
+        self.kill(earlier)
+        for number in 1, 2:
+            self.restore(["saved"], f"latest{number}", self.urls[:3], number)
+        latest = [self.start(f"latest{number}", number, self.urls[:3]) for number in (1, 2)]
+        until(lambda: all(map(self.writes, latest)), "a write")
+        earlier = self.restart(earlier)
+        until(lambda: "old_cluster" in self.causes(earlier), "a connection")
+        self.assertTrue(all(map(self.writes, latest)))
+
+    def test_the_successor_of_a_moving_member_fences_at_its_new_url(self):
+        *old, moving = nodes = self.start_all(3)
+        self.wait_for_cluster_version(5, *nodes)
+        self.ctl("-e", old[0].url, "member", "update", "3", self.urls[3])
+        until(lambda: all(map(self.writes, nodes)), "a write")
+        self.lose_all(nodes)
+        moving = self.restart(moving, f"--cluster={','.join([*self.urls[:2], self.urls[3]])}", "--force-new-cluster")
+        until(lambda: self.writes(moving), "a write")
+        self.bring_back(*old)
+
     @needs_etcd
     def test_a_snapshot_of_etcdctl_knows_its_cluster(self):
         nodes = self.start_all(3)

@@ -1,5 +1,5 @@
 /*
- * Tests that the ID of a restored cluster identifies its ancestors, and no other cluster.
+ * Tests that the ID of a restored cluster identifies its relatives, and no other cluster.
  */
 #include "common/node/cluster_id.h"
 
@@ -7,7 +7,7 @@
 
 #include "tests/support/seed.h"
 
-Test(cluster_id, a_restore_succeeds_its_ancestors_but_no_sibling_or_descendant)
+Test(cluster_id, all_restores_of_one_cluster_are_related)
 {
     uint64_t random = test_seed("cluster_id");
 
@@ -19,9 +19,10 @@ Test(cluster_id, a_restore_succeeds_its_ancestors_but_no_sibling_or_descendant)
             const uint64_t child = ms_cluster_id_after(parent, test_random(&random));
             const uint64_t sibling = ms_cluster_id_after(parent, test_random(&random));
 
-            if (!ms_cluster_id_succeeds(child, parent) || !ms_cluster_id_succeeds(child, first) ||
-                ms_cluster_id_succeeds(first, child) || ms_cluster_id_succeeds(child, sibling) ||
-                ms_cluster_id_succeeds(child, parent ^ UINT64_C(1) << 48)) {
+            if (!ms_cluster_id_is_related(child, first) ||
+                !ms_cluster_id_is_related(child, sibling) ||
+                ms_cluster_id_is_related(child, child) ||
+                ms_cluster_id_is_related(child, parent ^ UINT64_C(1) << MS_CLUSTER_ID_OWN_BITS)) {
                 cr_assert_fail("after %d restores of %#jx", restores, (uintmax_t)first);
             }
             parent = child;
@@ -31,7 +32,7 @@ Test(cluster_id, a_restore_succeeds_its_ancestors_but_no_sibling_or_descendant)
 
 Test(cluster_id, the_layout_is_fixed)
 {
-    cr_assert_eq(ms_cluster_id_after(0x1234ff0000000001, 0xaaaaaabbbbbbbbbb), 0x123400bbbbbbbbbb);
+    cr_assert_eq(ms_cluster_id_after(0x1234ff0000000001, 0xaaaaaabbbbbbbbbb), 0x1234ffbbbbbbbbbb);
     cr_assert_eq(ms_cluster_id_after(0, 0xaaaaaabbbbbbbbbb), 0xaaaaaabbbbbbbbbb);
-    cr_assert_not(ms_cluster_id_succeeds(UINT64_C(1) << 40, 0));
+    cr_assert_not(ms_cluster_id_is_related(1, 0));
 }
