@@ -2,7 +2,6 @@
 
 #include <string.h>
 
-#include "common/status/member_names.h"
 #include "raftd/join/lookup_transport.h"
 
 /* What the last response of a node has shown. */
@@ -16,7 +15,6 @@ struct inquiry {
     struct lookup_transport transport;
     const char *own_urls;
     uint64_t own_cluster_id;
-    node_id member; /* The member with this node's URL, once a response has named it. */
     enum finding findings[MS_STATUS_MEMBERS_MAX]; /* By the node's id in the transport, less 1. */
 };
 
@@ -48,22 +46,18 @@ static void fill_request(void *ctx, struct auto_request *out)
 static void on_response(void *ctx, node_id from, const struct auto_response *response)
 {
     struct inquiry *inquiry = ctx;
-    const struct ms_conf_member *member = NULL;
+    bool is_listed = false;
     char urls[MS_PEER_URL_BYTES];
 
     for (uint32_t i = 0; i < response->conf.member_count; i++) {
         ms_conf_member_known_urls(&response->conf.members[i], urls);
-        if (ms_peer_urls_overlap(urls, inquiry->own_urls) ||
-            ms_peer_urls_overlap(response->conf.members[i].peer_url, inquiry->own_urls)) {
-            member = &response->conf.members[i];
-        }
+        is_listed |= ms_peer_urls_overlap(urls, inquiry->own_urls) ||
+                     ms_peer_urls_overlap(response->conf.members[i].peer_url, inquiry->own_urls);
     }
-    if (member == NULL || response->conf.cluster_id == inquiry->own_cluster_id) {
+    if (!is_listed || response->conf.cluster_id == inquiry->own_cluster_id) {
         note(inquiry, from, FINDING_FINAL);
         return;
     }
-    inquiry->member = member->id;
-    ms_member_names_add(member->id, ms_bytes_of_text(member->name), "");
     note(inquiry, from, response->state >= AUTO_FOLLOWER ? FINDING_NEEDS_US : FINDING_OPEN);
 }
 
@@ -119,9 +113,5 @@ int predecessor_ask(struct ms_offline_request *request, int bundle_fd, struct ms
     if (count(&inquiry, FINDING_NEEDS_US) == 0) {
         return MS_OK;
     }
-    return ms_err_set(err, MS_EEXIST, 0,
-                      "this data was restored, but its cluster still serves, with member %s at "
-                      "this node's peer URL; to repair that member, run \"metastorectl member "
-                      "replace\" on another one; to replace the whole cluster, stop it first",
-                      MS_MEMBER(inquiry.member));
+    return ms_err_set(err, MS_EEXIST, 0, "the cluster serves, and has a member at this URL");
 }

@@ -12,8 +12,8 @@
 #include "common/ipc/offline.h"
 
 /*
- * Serves MS_OFFLINE_ASK_PREDECESSOR, and overwrites request->config. Returns MS_EEXIST, with the
- * remedy, if the node must not start. Nodes that do not respond take a few seconds. bundle_fd is
+ * Serves MS_OFFLINE_ASK_PREDECESSOR, and overwrites request->config. Returns MS_EEXIST
+ * if the node must not start. Nodes that do not respond take a few seconds. bundle_fd is
  * borrowed, and holds the peer credentials if peers use TLS.
  */
 int predecessor_ask(struct ms_offline_request *request, int bundle_fd, struct ms_err *err);

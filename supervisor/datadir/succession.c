@@ -10,7 +10,8 @@
 
 #define NUMBER_LINE_BYTES sizeof("18446744073709551615\n")
 #define SUPERSEDED_BYTES  (NUMBER_LINE_BYTES + MS_FILE_COPY_LINE_BYTES)
-#define PREDECESSOR_BYTES (SUPERSEDED_BYTES + MS_CONFIG_CLUSTER_BYTES + MS_PEER_URL_BYTES)
+#define PREDECESSOR_BYTES \
+    (SUPERSEDED_BYTES + NUMBER_LINE_BYTES + MS_CONFIG_CLUSTER_BYTES + MS_PEER_URL_BYTES)
 
 /* Copies the next line of *text to dst, and advances *text. Returns false if none fits. */
 static bool take_line(const char **text, char *dst, size_t dst_bytes)
@@ -37,8 +38,9 @@ int predecessor_write(const char *dir, const struct predecessor *predecessor, st
 {
     char text[PREDECESSOR_BYTES];
 
-    (void)snprintf(text, sizeof(text), "%" PRIu64 "\n%s\n%s\n", predecessor->own_cluster_id,
-                   predecessor->urls, predecessor->cleared_urls);
+    (void)snprintf(text, sizeof(text), "%" PRIu64 "\n%s\n%s\n%" PRIu64 "\n",
+                   predecessor->own_cluster_id, predecessor->urls, predecessor->asked_urls,
+                   predecessor->was_needed);
     ms_file_copy_seal(text, 0);
     return text_file_write(dir, PREDECESSOR_FILE_NAME, text, err);
 }
@@ -60,7 +62,8 @@ int predecessor_read(int dir_fd, struct predecessor *out)
     MS_TRY(ms_file_copy_read(dir_fd, PREDECESSOR_FILE_NAME, 0, text, sizeof(text)));
     return take_number(&rest, &out->own_cluster_id) &&
                    take_line(&rest, out->urls, sizeof(out->urls)) &&
-                   take_line(&rest, out->cleared_urls, sizeof(out->cleared_urls))
+                   take_line(&rest, out->asked_urls, sizeof(out->asked_urls)) &&
+                   take_number(&rest, &out->was_needed)
                ? MS_OK
                : MS_ECORRUPT;
 }

@@ -17,8 +17,9 @@
 struct predecessor {
     uint64_t own_cluster_id;
     char urls[MS_CONFIG_CLUSTER_BYTES]; /* See ms_offline_response.source_urls. */
-    /* The peer URLs that this node had when that cluster did not need it, or "". */
-    char cleared_urls[MS_PEER_URL_BYTES];
+    /* The peer URLs that this node had when it last asked that cluster, or "". */
+    char asked_urls[MS_PEER_URL_BYTES];
+    uint64_t was_needed; /* 1 if that cluster was serving, and had a member at those URLs. */
 };
 
 /* Durably writes the file in `dir`. Returns MS_EIO on failure. */

@@ -132,6 +132,8 @@ class Succession(SiteCase):
         self.restore(["saved.db"], "restored", self.urls[2:3])
         self.assert_does_not_start("restored", 1, self.urls[2:3])
         self.lose_all(nodes[:2])
+        self.assert_does_not_start("restored", 1, self.urls[2:3])
+        os.remove(f"{self.dir}/restored/predecessor")
         self.start("restored", 1, self.urls[2:3])
         self.bring_back(*nodes[:2])
 
@@ -148,6 +150,10 @@ class Succession(SiteCase):
         for _ in range(2):
             self.assert_does_not_start("n3", 3, self.urls[:3], "--force-new-cluster")
         self.assertTrue(all(map(self.writes, working)))
+        # A service manager keeps starting it, also while the cluster has no leader.
+        self.kill(working[0])
+        self.kill(working[1])
+        self.assert_does_not_start("restored", 1, self.urls[2:3])
 
     def test_a_restore_without_a_quorum_replaces_nothing(self):
         nodes = self.start_all(3)
