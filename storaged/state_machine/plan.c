@@ -112,7 +112,19 @@ static int evaluate_compares(const struct apply_view *view, const struct ms_op *
         return MS_OK;
     }
     for (size_t i = 0; i < op->txn.compare_count && holds; i++) {
-        MS_TRY(ms_compare_read(&source, &op->txn.compares[i], &holds));
+        const struct ms_compare *compare = &op->txn.compares[i];
+        const uint64_t scans = plan->scans;
+        const uint64_t keys_scanned = plan->keys_scanned;
+
+        /* Counts are exempt from the scan limit. Only If-Match makes them, once in a request. */
+        if (compare->target >= MS_COMPARE_COUNT) {
+            plan->scans = 0;
+        }
+        MS_TRY(ms_compare_read(&source, compare, &holds));
+        if (compare->target >= MS_COMPARE_COUNT) {
+            plan->scans = scans;
+            plan->keys_scanned = keys_scanned;
+        }
     }
     plan->taken[plan->taken_count++] = holds;
     list = holds ? &op->txn.success : &op->txn.failure;

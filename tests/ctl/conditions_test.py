@@ -2,7 +2,7 @@
 import contextlib
 import json
 
-from fixture import STORAGES, ApiCase
+from fixture import STORAGES, ApiCase, b64
 
 LIST = "/acl/?prefix=true"
 
@@ -43,6 +43,13 @@ class Prefix(ApiCase):
             empty = self.tag()
             self.patch(empty, a="1")
             self.patch(empty, 412, a="2")
+
+    def test_counting_a_large_prefix_does_not_exceed_the_limit_on_scans(self):
+        self.start("--max-txn-ops=10000")
+        for first in range(0, 170000, 10000):
+            self.call("kv/txn", success=[{"request_put": {"key": b64(f"/acl/{key}")}} for key in range(first, first + 10000)])
+        revision = self.patch(self.tag(), a="1")
+        self.send("DELETE", LIST, **{"If-Match": f'"{revision}"'})
 
     def test_a_compaction_hides_no_deletion_from_a_listing_and_breaks_no_revision(self):
         for storage in STORAGES:
