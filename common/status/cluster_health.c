@@ -282,6 +282,9 @@ static void explain_member(const struct ms_status_member *member, const struct t
     } else if (problems != 0) {
         add_reason(out, MS_CLUSTER_DEGRADED, "member %s %s", MS_MEMBER(member->id),
                    describe_problem(problems));
+    } else if (member->is_moving != 0) {
+        add_reason(out, MS_CLUSTER_DEGRADED, "member %s has not responded at its new peer URL",
+                   MS_MEMBER(member->id));
     }
 }
 

@@ -55,8 +55,9 @@ struct ms_status_member {
      * after it failed repeatedly as the leader; otherwise 0
      */
     uint32_t leader_backoff_s;
-    uint32_t stage; /* enum ms_member_stage */
-    uint32_t tag;   /* the low half of the member's data ID, or 0 until that is recorded */
+    uint32_t stage;     /* enum ms_member_stage */
+    uint32_t tag;       /* the low half of the member's data ID, or 0 until that is recorded */
+    uint64_t is_moving; /* 1 until the member has responded at a new peer_url */
     char peer_url[MS_PEER_URL_BYTES]; /* comma-separated */
     /* comma-separated; empty until the member reports its client URLs */
     char client_urls[MS_CLIENT_URLS_BYTES];

@@ -52,6 +52,7 @@ class Moves(SiteCase):
             self.update(first, 2, typo)
             self.assertTrue(self.writes(second))
         self.assertEqual(self.local_status(first)["node"]["term"], term)
+        until(lambda: "member 2 has not responded at its new peer URL" in self.summary(first), "the status")
         first = self.restart(first, f"--cluster={self.urls[0]}")
         until(lambda: self.writes(first), "a write")
         self.assertNotIn("moved", self.causes(first))
