@@ -49,8 +49,8 @@ class Rows(unittest.TestCase):
                          set(re.findall(r"^CALL\((\w+)", gate_table.source("common/v3/calls.def"), re.M)))
         self.assertEqual({name for _, name, _ in gate_table.ROUTES} - {"CONSOLE"},
                          enumerators("apid/rest/request.h", "api_kind", "API_") - {"UNKNOWN"})
-        # LEFT_BEHIND only diverts clients, which divert_test.py checks.
-        self.assertEqual({name for state in STATES.values() for name in state.conditions} | {"LEFT_BEHIND"},
+        # LEFT_BEHIND only diverts clients, which divert_test.py checks. succession_test.py checks REPLACED.
+        self.assertEqual({name for state in STATES.values() for name in state.conditions} | {"LEFT_BEHIND", "REPLACED"},
                          enumerators("apid/store/gate.h", "gate_condition", "GATE_"))
 
     def test_every_state_is_visited(self):
