@@ -11,7 +11,10 @@
 #define PROBLEMS_BEHIND \
     (MS_PROBLEM_NO_LEADER | MS_PROBLEM_LAGGING | MS_PROBLEM_CATCHING_UP | MS_PROBLEM_LOG_CORRUPT)
 
-/* A peer is settled after this many election timeouts, but at most after etcd's five seconds. */
+/*
+ * A peer is settled after this many election timeouts, but at most after etcd's five seconds. A new
+ * member needs half of that, so that a request can wait for it within its timeout.
+ */
 #define SETTLE_TIMEOUTS 4u
 #define SETTLE_MS_MAX   5000u
 
@@ -29,9 +32,11 @@ static struct peer_fitness fitness_of(const struct raftd_changes *changes, node_
 
 static bool is_settled(const struct raftd_changes *changes, struct peer_fitness fitness)
 {
-    return fitness.since.ns != 0 &&
-           ms_clock_elapsed_ms(fitness.since, changes->env->now) >=
-               MIN(SETTLE_TIMEOUTS * changes->env->config.election_timeout_ms, SETTLE_MS_MAX);
+    const uint64_t settle_ms =
+        MIN(SETTLE_TIMEOUTS * changes->env->config.election_timeout_ms, SETTLE_MS_MAX);
+
+    return fitness.since.ns != 0 && ms_clock_elapsed_ms(fitness.since, changes->env->now) >=
+                                        (fitness.is_new ? settle_ms / 2 : settle_ms);
 }
 
 void raftd_changes_tick(struct raftd_changes *changes)
@@ -44,10 +49,13 @@ void raftd_changes_tick(struct raftd_changes *changes)
             member_reports_of(changes->reports, conf->members[i].id, changes->env->now);
 
         next[i] = fitness_of(changes, conf->members[i].id);
+        next[i].is_new |= conf->members[i].data_id == 0;
         if (report == NULL || (report->problems & PROBLEMS_UNFIT) != 0) {
             next[i].since.ns = 0;
         } else if (next[i].since.ns == 0) {
             next[i].since = changes->env->now;
+            next[i].is_new &= !next[i].was_fit;
+            next[i].was_fit = true;
         }
         next[i].was_settled |= is_settled(changes, next[i]);
     }

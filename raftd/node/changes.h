@@ -16,14 +16,16 @@
 #include "raftd/reports/health.h"
 #include "raftd/reports/members.h"
 
-/* Set the pointers in the first group, which are borrowed, and zero the rest. */
 /* How long a peer has been able to store and apply entries. */
 struct peer_fitness {
     node_id id;
     struct ms_instant since; /* 0 while it is not. */
     bool was_settled;
+    bool was_fit;
+    bool is_new; /* This process has seen the member start, and it has not failed since. */
 };
 
+/* Set the pointers in the first group, which are borrowed, and zero the rest. */
 struct raftd_changes {
     struct raftd_env *env;
     const struct membership *membership;
