@@ -301,6 +301,7 @@ static bool stall_disk(struct step *step)
 
 static bool fill_disk(struct step *step)
 {
+    monitor_note_full_disk(step->host);
     return set(step, SIM_DISK_FULL, ONE_OF_NUMBERS(&step->random, 1, 100000, 10000000));
 }
 

@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "tests/simulator/scenario/machine.h"
+#include "tests/simulator/scenario/step.h"
 #include "tests/simulator/scenario/task.h"
 #include "tests/support/files.h"
 
@@ -75,6 +76,7 @@ static pid_t killed[HOSTS][MONITOR_WORKERS]; /* The last worker of each kind tha
 static int outages[HOSTS]; /* The present faults that can keep each node from starting. */
 static unsigned deaths[HOSTS];
 static bool is_stopping_workers[HOSTS];
+static bool is_filling[HOSTS]; /* The disk was filled, and the node has not run out of log yet. */
 static uint64_t led_terms[HOSTS]; /* The last term in which each node was the leader. */
 static int leader;
 static unsigned elections;
@@ -270,6 +272,11 @@ static bool is_expected(int host, unsigned symptom, const char *message)
            (symptom == SYMPTOM_ELECTION && host <= HOST_LAST_MEMBER && has_yielded);
 }
 
+void monitor_note_full_disk(int host)
+{
+    is_filling[host] = true;
+}
+
 static void examine(int host, const char *message)
 {
     for (size_t i = 0; i < COUNT_OF(worker_fields); i++) {
@@ -282,6 +289,10 @@ static void examine(int host, const char *message)
     if (strncmp(message, STARTING, strlen(STARTING)) == 0 ||
         strncmp(message, STOPPING, strlen(STOPPING)) == 0) {
         is_stopping_workers[host] = strncmp(message, STOPPING, strlen(STOPPING)) == 0;
+    }
+    if (is_filling[host] && strstr(message, "not enough disk space for the log") != NULL) {
+        is_filling[host] = false;
+        step_note_fault(true);
     }
     /* A graceful stop waits only for a limited time for requests, which any fault can delay. */
     if (strstr(message, "worker=apid") != NULL && strstr(message, "shutdown timed out") != NULL) {

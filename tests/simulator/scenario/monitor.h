@@ -62,6 +62,12 @@ void monitor_note_priority(int host, unsigned priority);
 /* Notes that the host has read that priority. Its earlier ones count until the cluster is calm. */
 void monitor_note_reload(int host);
 
+/*
+ * Notes that the host's disk was filled. Its node keeps storing entries until it must extend its
+ * log, so that moment counts as the start of the fault too.
+ */
+void monitor_note_full_disk(int host);
+
 /* Returns true if the host's present node has begun to stop its workers. */
 bool monitor_is_stopping(int host);
 
