@@ -1,6 +1,7 @@
 #include "raftd/node/startup.h"
 
 #include <assert.h>
+#include <sys/param.h>
 #include <sys/random.h>
 
 #include "common/base/clock.h"
@@ -286,12 +287,14 @@ static int check_consistency(struct raftd_startup *startup)
  * Returns the highest index known to be committed. The commit index stored in the log can be stale,
  * because a new commit index alone does not trigger an fsync. This function therefore also
  * considers the applied index, and the commit index that the previous raftd process left on the
- * status page.
+ * status page. The last snapshot counts too: if it was unreadable, storaged can return with it
+ * later.
  */
 static raft_index known_commit(const struct raftd_startup *startup)
 {
     const struct ms_log_state *state = &startup->storage->log.state;
-    raft_index published = ms_status_page_commit(startup->env->options.page);
+    raft_index published =
+        MAX(ms_status_page_commit(startup->env->options.page), state->snapshot_index);
     raft_index commit = state->hard_state.commit;
 
     if (published > state->last_index) {
