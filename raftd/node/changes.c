@@ -27,7 +27,9 @@ static struct peer_fitness fitness_of(const struct raftd_changes *changes, node_
             return changes->fitness[i];
         }
     }
-    return (struct peer_fitness){.id = id};
+    /* The member has joined since the first tick, or this node has started without data. */
+    return (struct peer_fitness){
+        .id = id, .is_new = changes->fitness[0].id != 0 || changes->env->initial_hard.term == 0};
 }
 
 static bool is_settled(const struct raftd_changes *changes, struct peer_fitness fitness)

@@ -22,7 +22,7 @@ struct peer_fitness {
     struct ms_instant since; /* 0 while it is not. */
     bool was_settled;
     bool was_fit;
-    bool is_new; /* This process has seen the member start, and it has not failed since. */
+    bool is_new; /* The member or this node has just joined, and it has not failed since. */
 };
 
 /* Set the pointers in the first group, which are borrowed, and zero the rest. */
