@@ -38,7 +38,7 @@ class SiteCase(Case):
 
     def attempt(self, node, *args):
         return subprocess.run((CTL, "-e", node.url, *args), capture_output=True, text=True, env=self.env,
-                              cwd=self.dir, timeout=TIMEOUT_S)
+                              cwd=self.dir, timeout=TIMEOUT_S, check=False)
 
     def writes(self, node, key="/probe"):
         return self.attempt(node, "--timeout=2", "put", key, "written").returncode == 0
