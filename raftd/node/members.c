@@ -167,7 +167,7 @@ void raftd_members_rejected(struct raftd_members *members, const struct peers_he
     if (reason == PEERS_REJECTED_REMOVED &&
         (may_mean_predecessor(members, peer_hello) ||
          member_reports_reaches_quorum(members->reports, &members->membership.conf,
-                                       members->env->now))) {
+                                       peer_hello->from, members->env->now))) {
         reason = PEERS_REJECTED_UNKNOWN_PEER;
     }
     admission_handle_rejection(members->admission, peer_hello, reason, text, members->env->now);

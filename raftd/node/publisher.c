@@ -90,7 +90,7 @@ void raftd_publisher_sample_health(struct raftd_publisher *publisher)
         !publisher->members->was_member ||
         leader_transfer_was_blocked(publisher->transfer, publisher->env->now) ||
         admission_elections_disabled(publisher->admission, publisher->env->now) ||
-        !member_reports_reaches_quorum(publisher->reports, &publisher->members->membership.conf,
+        !member_reports_reaches_quorum(publisher->reports, &publisher->members->membership.conf, 0,
                                        publisher->env->now);
     publisher->own.blocked_set = blockage_voters(publisher->blockage);
     sample_status_page(publisher);

@@ -522,7 +522,8 @@ raft_index member_reports_all_applied(const struct member_reports *reports)
 }
 
 bool member_reports_reaches_quorum(const struct member_reports *reports,
-                                   const struct ms_conf_state *conf, struct ms_instant now)
+                                   const struct ms_conf_state *conf, node_id except,
+                                   struct ms_instant now)
 {
     uint32_t voters = 0;
     uint32_t reached = 0;
@@ -532,9 +533,10 @@ bool member_reports_reaches_quorum(const struct member_reports *reports,
 
         if ((conf->members[i].flags & MS_CONF_VOTER) != 0) {
             voters++;
-            reached += at < reports->count
-                           ? reachability_of(reports, &reports->members[at], now) == MS_REACHABLE
-                           : conf->members[i].id == reports->self;
+            reached += at < reports->count ? conf->members[i].id != except &&
+                                                 reachability_of(reports, &reports->members[at],
+                                                                 now) == MS_REACHABLE
+                                           : conf->members[i].id == reports->self;
         }
     }
     return reached >= ms_quorum(voters);

@@ -149,9 +149,13 @@ int member_reports_checkpoint_format(struct member_reports *reports, node_id pee
 /* Returns the last entry that all other members have applied according to their last reports. */
 raft_index member_reports_all_applied(const struct member_reports *reports);
 
-/* Returns true if this node and the voters that it reaches in both directions form a quorum. */
+/*
+ * Returns true if this node and the voters that it reaches in both directions form a quorum. The
+ * peer `except`, which may be 0, does not count.
+ */
 bool member_reports_reaches_quorum(const struct member_reports *reports,
-                                   const struct ms_conf_state *conf, struct ms_instant now);
+                                   const struct ms_conf_state *conf, node_id except,
+                                   struct ms_instant now);
 
 /* Writes the health of each member of `status`, and the time at which that information expires. */
 void member_reports_publish(struct member_reports *reports, struct ms_raft_status *status,
