@@ -457,7 +457,8 @@ static void end_faults(unsigned minority)
 {
     for (struct step *step = steps; step < steps_end; step++) {
         if (step->is_active && !has_trait(step, STEP_PROCEDURE)) {
-            step->must_end = !has_trait(step, STEP_LASTS) || (step->hosts & ~minority) != 0;
+            step->must_end =
+                !has_trait(step, STEP_LASTS) || !step->has_begun || (step->hosts & ~minority) != 0;
             step->duration_ms = STEP_FOR_GOOD_MS;
         }
     }
